@@ -96,18 +96,31 @@ export function originTestOf(
   matchesUnverifiedNames = true,
 ): (stamp: JsonStamp) => boolean {
   const comparable = isLoose ? looseForm : (text: string) => text;
-  const patterns = (isLoose ? looseForm(note).split(" ") : [note]).filter(Boolean).map(notePattern);
-  const hasWords = (text: string) => patterns.every((pattern) => pattern.test(text));
+  const hasWords = isLoose ? looseNoteTestOf(note) : exactNoteTestOf(note);
   const names = new Set(authors.map(comparable));
   const isNamed = (name: string | undefined) => name !== undefined && names.has(comparable(name));
   return (stamp) => {
     const isOtherOperation =
       operation === ANY_UNDO ? !stamp.undoes : operation !== (stamp.operation ?? NO_OPERATION);
     if (operation && isOtherOperation) return false;
-    if (patterns.length > 0 && !hasWords(comparable(stamp.note ?? ""))) return false;
+    if (note !== "" && !hasWords(stamp.note ?? "")) return false;
     if (authors.length === 0 || stamp.authorKind === undefined) return true;
     const { author = "server", unverifiedName } = stamp;
     return isNamed(author) || (matchesUnverifiedNames && isNamed(unverifiedName));
+  };
+}
+
+function exactNoteTestOf(text: string): (note: string) => boolean {
+  const pattern = notePattern(text);
+  return (note) => pattern.test(note);
+}
+
+/** A word also matches a part of one, such as "112" in "OPS-112". Chinese and Japanese put no spaces between words. */
+function looseNoteTestOf(text: string): (note: string) => boolean {
+  const words = looseForm(text).split(" ");
+  return (note) => {
+    const comparableNote = looseForm(note);
+    return words.every((word) => comparableNote.includes(word));
   };
 }
 

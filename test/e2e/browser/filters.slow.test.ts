@@ -21,7 +21,7 @@ describe("The filters of the web console's changes view", function () {
   before(async () => {
     cluster = await startCluster({ members: 1 });
     client = cluster.connect();
-    await put("app/pool", "20", "carol", "Hotfix for the pool size");
+    await put("app/pool", "20", "carol", "Hotfix for the pool size (OPS-112)");
     await put("app/cache", "on", "dave", "Größe of the cache");
   });
   after(() => cluster?.close());
@@ -68,7 +68,7 @@ describe("The filters of the web console's changes view", function () {
   it("matches words and authors regardless of case, order and surrounding spaces", async () => {
     await open();
     for (const [label, texts, other] of [
-      ["Words in the note", ["hotfix", "Hotfix pool", "pool ", " SIZE  hotfix"], "GRÖSSE"],
+      ["Words in the note", ["hotfix", "Hotfix pool", "pool ", " SIZE  hotfix", "112"], "GRÖSSE"],
       ["Author", ["Carol", "carol ", " Carol (unverified, 127.0.0.1) "], "DAVE"],
     ] as const) {
       for (const text of texts) {

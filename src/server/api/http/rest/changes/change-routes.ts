@@ -359,7 +359,9 @@ const listKeyChanges = defineRoute({
         "Consider only the changes of this operation. `none` selects those without one, and `undo` those of every undo.",
       ),
     filter: z.enum(["all", "puts", "deletions"]).default("all").describe("The type of the changes."),
-    loose: flagOption("Match `author` and `note` regardless of case, spacing and the order of the words."),
+    loose: flagOption(
+      "Match `author` and `note` regardless of case, spacing and the order of the words. A word of `note` also matches a part of one.",
+    ),
     newestFirst: flagOption("Start with the last revision."),
     skipsRoutine: flagOption(
       "Permit leaving out puts that changed nothing, and the routine writes of busy keys except the first and the newest of each run.",
