@@ -13,6 +13,8 @@ export interface Subject {
   readonly choice: Choice;
   /** The ID for the command line. Runs have none. */
   readonly id?: string;
+  /** The entry of the list, if the subject is one. Its ID and its revisions depend on the list's filters. */
+  readonly set?: ChangeSet;
   /** The plan has to hold at least this many changes. */
   readonly changeCount: number;
   /** Describes the changes. It gets their plan as soon as that has been read. */
@@ -27,7 +29,7 @@ export function subjectOfSet(set: ChangeSet, filters?: Filters): Subject {
       {filters && set.deletedObject === undefined && <Scope filters={filters} />}
     </>
   );
-  return { choice: choiceOf(set.id), id: set.id, changeCount: changeCountOf(set), heading };
+  return { choice: choiceOf(set.id), id: set.id, set, changeCount: changeCountOf(set), heading };
 }
 
 export function subjectOfRuns(groups: readonly RunGroup[], filters: Filters): Subject {

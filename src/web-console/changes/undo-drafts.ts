@@ -38,9 +38,21 @@ export function isSameUndo(left: Target, right: Target): boolean {
   return left.user === right.user && idOfSubject(left.subject) === idOfSubject(right.subject);
 }
 
-/** Returns the draft that is kept for a user and some changes, or else an empty one. */
+/** Returns whether two drafts are those of one user for parts of one change set, as lists with different filters show it. */
+function isOfSameSet(left: Target, right: Target): boolean {
+  const [first, second] = [left.subject.set, right.subject.set];
+  if (left.user !== right.user || first === undefined || second === undefined) return false;
+  const isSameOrigin = first.stamp.author === second.stamp.author && first.stamp.note === second.stamp.note;
+  return isSameOrigin && first.from <= second.to && second.from <= first.to;
+}
+
+/** Returns the draft that is kept for a user and some changes. A new one starts with the input for other parts of the same set. */
 export function draftFor(target: Target): UndoDraft {
-  return { leftOutKeys: new Set(), ...undoDrafts.value.find((each) => isSameUndo(each, target)), ...target };
+  const kept = undoDrafts.value.find((each) => isSameUndo(each, target));
+  if (kept !== undefined) return { ...kept, ...target };
+  const related = undoDrafts.value.filter((each) => isOfSameSet(each, target));
+  const leftOutKeys = new Set(related.flatMap((each) => [...each.leftOutKeys]));
+  return { ...related.at(-1), leftOutKeys, ...target };
 }
 
 export function keepDraft(draft: UndoDraft): void {

@@ -1,7 +1,7 @@
 /** Shows the open undo dialog, and a banner above every view for each confirmed undo and each draft that is not in that dialog. */
 
 import { useLayoutEffect } from "preact/hooks";
-import { Button, Dialog, Meter } from "../components/index.ts";
+import { Button, Dialog, Meter, useDiscardQuestion } from "../components/index.ts";
 import { useRoute } from "../router.tsx";
 import { useSession } from "../session.ts";
 import { useSharedState } from "../shared-state.ts";
@@ -45,6 +45,8 @@ export function Undos() {
 }
 
 function DraftBanner({ draft }: { readonly draft: UndoDraft }) {
+  const discard = () => discardDraft(draft);
+  const question = useDiscardQuestion("Discard your selection and note?", () => true, discard);
   return (
     <section class="card undo-banner" aria-label="Undo">
       <div class="field">
@@ -53,8 +55,14 @@ function DraftBanner({ draft }: { readonly draft: UndoDraft }) {
         </p>
         {draft.subject.heading()}
       </div>
-      <Button onClick={() => discardDraft(draft)}>Discard</Button>
-      <Button onClick={() => continueUndo(draft)}>Continue…</Button>
+      {question.actions || (
+        <>
+          <Button key="cancel" onClick={question.cancel}>
+            Discard…
+          </Button>
+          <Button onClick={() => continueUndo(draft)}>Continue…</Button>
+        </>
+      )}
     </section>
   );
 }

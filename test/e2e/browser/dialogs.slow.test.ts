@@ -146,7 +146,7 @@ for (const viewport of [
         await assert.doesNotReject(user.sees("Discard your text?"));
       });
 
-      for (const way of ["its result", "the list"]) {
+      for (const way of ["its result", "the list", "the list without its prefix"]) {
         it(`continue a stopped undo from ${way} with the same keys and note`, async () => {
           const under = `stopped/${way.length}/`;
           await planUndo(under, 300);
@@ -156,13 +156,31 @@ for (const viewport of [
           await user.sees("Not written yet: 171 keys.");
           await user.assertDialogFits();
           if (way === "its result") await user.choose("Continue…");
-          else await user.choose("Close").then(() => user.openPlan("mistake"));
+          else {
+            await user.choose("Close");
+            if (way === "the list without its prefix") {
+              await user.page.getByRole("link", { name: "Changes", exact: true }).click();
+              await user.page
+                .getByText(/^ID [^@]+$/)
+                .first()
+                .waitFor();
+            }
+            await user.openPlan("mistake");
+          }
           await assertChoicesKept(`${under}003`);
           await user.choose("Overwrite 171 keys");
           await user.sees("Restored the earlier state of 171 keys.");
           const { kvs } = await client.kv.range(prefix(under));
           const bad = kvs.filter(({ value }) => String(value) === "bad").map(({ key }) => String(key));
           assert.deepEqual(bad, [`${under}003`]);
+          if (way === "the list without its prefix") {
+            // The choices belong to the narrower undo, which keeps them until the user discards them.
+            await user.choose("Close");
+            await user.page.getByRole("button", { name: "Discard…" }).click();
+            await user.page.getByText("Discard your selection and note?").waitFor();
+            await user.page.getByRole("button", { name: "Discard", exact: true }).click();
+            await user.page.getByText("An undo is not finished.").waitFor({ state: "detached" });
+          }
           assert.equal(await user.isAskedBeforeLeaving(), false);
         });
       }
