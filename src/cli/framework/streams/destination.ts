@@ -3,7 +3,7 @@
  * for a slow reader on the event loop.
  */
 
-import { constants, openSync, write, writeSync } from "node:fs";
+import { constants, openSync, write, writeFileSync, writeSync } from "node:fs";
 
 /** Number of unwritten bytes from which a writer has to wait. A pipe on Linux holds as many. */
 const QUEUE_BYTES_MAX = 65_536;
@@ -60,6 +60,15 @@ export class Destination {
     }
     if (this.#queuedBytes < QUEUE_BYTES_MAX) onAccepted();
     else this.#waiting.push(onAccepted);
+  }
+
+  /** Writes the queued chunks synchronously, because the process is about to exit and would lose them. */
+  flushBeforeExit(): void {
+    try {
+      for (const { bytes } of this.#queue.splice(0)) writeFileSync(this.#fd, bytes);
+    } catch {
+      // No stream is left on which to report the failure.
+    }
   }
 
   /** Returns the bytes that are still to be written. After a short write, only the next one reports the reason. */

@@ -22,6 +22,10 @@ let stdoutFailure: Error | undefined;
 /** Call this before any module reads `process.stdout`, as oclif does when it is loaded. Terminals keep Node's streams. */
 export function installStandardStreams(isWorker = false): void {
   isInstalled = true;
+  // A library can call `process.exit`, which does not wait for `outputWritten`.
+  process.once("exit", () => {
+    for (const destination of destinations.values()) destination.flushBeforeExit();
+  });
   for (const [name, fd] of outputs) {
     if (isatty(fd)) continue;
     // Node calls private methods of a worker's streams, so those objects have to stay.
