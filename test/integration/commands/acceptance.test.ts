@@ -92,7 +92,8 @@ describe("CLI commands against a single server", function () {
   });
 
   it('"get --keys" prints the lease id but not the value in its JSON output', async () => {
-    await client.kv.put("leased", "v", { lease: (await client.leases.grant(60)).id });
+    // The lease must not expire during a later test, because that would add a revision.
+    await client.kv.put("leased", "v", { lease: (await client.leases.grant(3_600)).id });
     const { value, ...metadata } = JSON.parse(await text(["get", "leased", "-o", "jsonl"]));
     assert.equal(value, "v");
     assert.match(metadata.lease, /^[0-9a-f]*[1-9a-f][0-9a-f]*$/);

@@ -132,7 +132,8 @@ describe("compact --forget --match", function () {
     const output = await run("compact now --forget --match app/password", 0, env);
     assert.match(output, /Not erased: .*backups.*archive.*saved plans/);
     assert.ok(output.includes(`  ${path}\n`), output);
-    const { notErased, savedPlans } = JSON.parse(await run("compact now --forget -o json", 0, env));
+    const json = await run("compact now --forget --match app/password -o json", 0, env);
+    const { notErased, savedPlans } = JSON.parse(json);
     assert.deepEqual([notErased, savedPlans], [["backups", "archive", "savedPlans"], [path]]);
   });
 
