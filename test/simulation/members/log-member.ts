@@ -50,7 +50,7 @@ export function applyingNode(
     raft: { applyConfChange: () => state.position.confState },
     reads: { completeRoundIfApplied: none },
     leases: { grantApplied: none, revokeApplied: none },
-    watchHub: { revisionBumped: none },
+    watchHub: { revisionBumped: none, compacted: none },
     membersChanged: none,
     emptyEntryApplied: none,
     ...parts,
