@@ -38,8 +38,9 @@ describe("The web console's keys view", function () {
     await button("Review").click();
   }
   async function confirm(name: string): Promise<void> {
-    await button(name).click();
-    await page.getByRole("dialog").waitFor({ state: "detached" });
+    const dialog = page.getByRole("dialog");
+    await dialog.getByRole("button", { name, exact: true }).click();
+    await dialog.waitFor({ state: "detached" });
   }
 
   it("browses with the keyboard, searches by prefix, and restores the view from its URL", async () => {
