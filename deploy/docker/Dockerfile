@@ -1,6 +1,6 @@
 # The MetaStore image. Build it in the root of the repository:
 #
-#   docker build -f deploy/docker/Dockerfile -t metastore:0.3.0 .
+#   docker build -f deploy/docker/Dockerfile -t metastore:0.4.0 .
 
 # The base image needs Node, npm, bash and glibc. The RocksDB binding has no build for musl, which Alpine uses.
 ARG BASE_IMAGE=docker.io/library/node:26-slim@sha256:ffc78385a788964bb3cbab5e434ff79a10bdc25b8ae6db03fe5fe6cb14053c09
@@ -12,7 +12,7 @@ RUN sh deploy/docker/install.sh /image
 
 FROM ${BASE_IMAGE}
 ARG BASE_IMAGE
-ARG VERSION=0.3.0
+ARG VERSION=0.4.0
 # The URL of the repository and the commit that the image is built from.
 ARG SOURCE
 ARG REVISION

@@ -11,7 +11,7 @@ spec:
   containers:
     - name: recorder
       # The image of deploy/docker/Dockerfile, in your registry.
-      image: metastore:0.3.0
+      image: metastore:0.4.0
       command:
         - metastore
         - record

@@ -2,7 +2,7 @@ apiVersion: v2
 name: metastore
 description: A replicated key-value store that speaks the etcd v3 API
 type: application
-version: 0.3.0
-appVersion: 0.3.0
+version: 0.4.0
+appVersion: 0.4.0
 kubeVersion: ">=1.27.0-0"
 keywords: [etcd, key-value, raft]
