@@ -105,6 +105,12 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     plugins: [excludeUnusedModules],
     banner: { js: defineRequire },
   });
+  await build({
+    ...commonOptions,
+    entryPoints: [join(source, "cli/scripting/watchdog-process.ts")],
+    outfile: join(dist, "watchdog-process.cjs"),
+    format: "cjs",
+  });
   await buildConsole(dist);
   await writeManifest(root);
 }

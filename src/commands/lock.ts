@@ -1,15 +1,7 @@
 /** Implements `metastore lock`, which holds a lock while a command runs or until it is interrupted. */
 
-import { ExitWith, exitCode, keyArgument, keyText } from "../cli/framework/index.ts";
-import {
-  HolderCommand,
-  holderFlags,
-  holderHelp,
-  nameText,
-  runWatchdog,
-  splitCommand,
-  watchdogArgument,
-} from "../cli/scripting/index.ts";
+import { keyArgument, keyText } from "../cli/framework/index.ts";
+import { HolderCommand, holderFlags, holderHelp, nameText, splitCommand } from "../cli/scripting/index.ts";
 
 export default class Lock extends HolderCommand {
   static override summary = "Run a command while holding a lock.";
@@ -32,11 +24,6 @@ ${holderHelp}`;
   static override flags = holderFlags;
 
   protected override async execute(): Promise<void> {
-    if (this.argv[0] === watchdogArgument && process.send !== undefined) {
-      // A service manager signals all processes of a service, but the watchdog must outlive the others.
-      this.handlesSignals = true;
-      throw new ExitWith((await runWatchdog()) ? exitCode.lockLost : exitCode.ok);
-    }
     const { own, command } = splitCommand(this.argv, Lock);
     const { args, flags } = await this.parse(Lock, own);
     const name = nameText(args.name);

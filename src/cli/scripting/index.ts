@@ -3,4 +3,3 @@
 export { ChangeRunner, parseDebounce } from "./change-runner.ts";
 export { HolderCommand, holderFlags, holderHelp, nameText } from "./holder-command.ts";
 export { splitCommand } from "./split-command.ts";
-export { runWatchdog, watchdogArgument } from "./watchdog.ts";

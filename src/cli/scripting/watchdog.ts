@@ -1,20 +1,14 @@
 /**
- * A second process that terminates a lock holder's command if the CLI has been killed or stopped. It runs in
- * its own session, so that signals to the CLI's process group do not reach it.
+ * Starts and controls the watchdog, a second process that terminates a lock holder's command if the CLI has been killed or stopped.
+ * It runs in its own session, so that signals to the CLI's process group do not reach it.
  */
 
 import { type ChildProcess, spawn } from "node:child_process";
-import { setImmediate as nextLoopIteration, setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { standaloneUrl } from "../../lib/standalone-url.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
-import { Job, type JobAddress, monotonicMs } from "./job.ts";
+import { type JobAddress, monotonicMs } from "./job.ts";
 
-/**
- * The internal argument that makes `metastore lock` run as a watchdog: a second process that terminates the
- * user's command if the CLI is killed or suspended.
- */
-export const watchdogArgument = "--internal-watchdog";
-
-const pollIntervalMs = 50;
 /** Maximum time for which the CLI waits for its watchdog to exit, in milliseconds. */
 const exitWaitMsMax = 5_000;
 
@@ -48,7 +42,7 @@ export class Watchdog {
   #terminateAtMs = Number.POSITIVE_INFINITY;
 
   constructor() {
-    const args = [...process.execArgv, process.argv[1]!, "lock", watchdogArgument];
+    const args = [...process.execArgv, fileURLToPath(standaloneUrl("cli/scripting/watchdog-process"))];
     const child = spawn(process.execPath, args, {
       stdio: ["ignore", "ignore", "ignore", "ipc"],
       detached: true,
@@ -109,29 +103,4 @@ export class Watchdog {
   kill(): void {
     this.#child.kill("SIGKILL");
   }
-}
-
-/**
- * The main function of the watchdog, a child process of `lock` and `elect`. If the CLI disconnects or lets
- * the deadline that it last sent pass, the watchdog terminates the user's command and returns true. It
- * returns false if the CLI requests its exit, or disconnects before it has sent any deadline.
- */
-export async function runWatchdog(): Promise<boolean> {
-  let latest: WatchdogReport | undefined;
-  let isDismissed = false;
-  process.on("message", (message: WatchdogReport | "dismiss") => {
-    if (message === "dismiss") isDismissed = true;
-    else latest = message;
-  });
-  process.send?.("ready", () => undefined);
-  const isDue = (): boolean => latest !== undefined && monotonicMs() >= latest.terminateAtMs;
-  while (process.connected && !isDismissed && !isDue()) {
-    await sleep(pollIntervalMs);
-    // Timers run before I/O, so a report that postpones the deadline may not have been read yet.
-    await nextLoopIteration();
-  }
-  if (isDismissed || latest === undefined) return false;
-  const { job, killAtMs, isTerminating } = latest;
-  await new Job(job).terminate(() => killAtMs, !isTerminating);
-  return true;
 }
