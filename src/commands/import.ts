@@ -119,6 +119,10 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
       description: "Print the differences without writing anything, and exit with code 6 if there are any.",
     }),
     ...planFlags,
+    yes: {
+      ...planFlags.yes,
+      description: "Do not ask before deleting keys. A script needs this only if --prune deletes keys.",
+    },
   };
 
   protected override async execute(): Promise<void> {
@@ -157,7 +161,7 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
         onProgress: (count) => progress.advance(count),
       });
     });
-    if (flags.check) return check(out, planned);
+    if (flags.check) return check(out, planned, flags.keys);
     const { plan, isExport, isDiscontinued, leasesDropped } = planned;
     const conflicts = isDiscontinued ? discontinuedConflicts : exportConflicts;
     if (leasesDropped > 0 && !out.isJson) {
@@ -167,7 +171,7 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
     }
     await this.carryOut(
       plan,
-      { "dry-run": flags["dry-run"], yes: flags.yes || plan.counts.delete === 0 },
+      { "dry-run": flags["dry-run"], keys: flags.keys, yes: flags.yes || plan.counts.delete === 0 },
       {
         connected,
         out,
@@ -206,9 +210,9 @@ function defaultNote(path: string): string {
 }
 
 /** Implements `--check`. A key with a lease is drift only if it takes the place of a permanent key of the input. */
-async function check(out: Output, { plan, blocked }: PlannedImport): Promise<void> {
+async function check(out: Output, { plan, blocked }: PlannedImport, isKeysOnly: boolean): Promise<void> {
   const differences = plan.writeCount + blocked;
-  await printPlan(out, plan, { equal: differences === 0 });
+  await printPlan(out, plan, { equal: differences === 0 }, { isKeysOnly });
   if (differences > 0) {
     throw new CommandError(
       "CONDITION_FAILED",

@@ -26,7 +26,15 @@ import { withProgress } from "../framework/terminal/progress.ts";
 import { type ControllerFlags, ControllerManager, MANAGER_NOTICE } from "./controller-manager.ts";
 import { HeldSignals } from "./held-signals.ts";
 import { PlanFile, type PrintedCaveat, undoCommands } from "./plan-file.ts";
-import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
+import {
+  countsText,
+  keysWith,
+  type PlanView,
+  printPlan,
+  printReport,
+  questionFor,
+  stoppedError,
+} from "./report.ts";
 import { SpillFile } from "./spill-file.ts";
 import { printUndoReport } from "./undo-report.ts";
 import { type WriteOptions, writePlan } from "./write-plan.ts";
@@ -34,6 +42,9 @@ import { type WriteOptions, writePlan } from "./write-plan.ts";
 /** The flags of every command that makes a plan. */
 export const planFlags = {
   "dry-run": Flags.boolean({ description: "Print the plan as a diff, without writing anything." }),
+  keys: Flags.boolean({
+    description: "Show the plan without values, as ADDED, CHANGED, REMOVED or CONFLICT and the key.",
+  }),
   yes: yesFlag,
   message: noteFlag,
 };
@@ -105,7 +116,7 @@ export abstract class PlanCommand extends ConnectedCommand {
    */
   protected async carryOut(
     plan: Plan,
-    flags: { readonly "dry-run": boolean; readonly yes: boolean } & ControllerFlags,
+    flags: { readonly "dry-run": boolean; readonly keys?: boolean; readonly yes: boolean } & ControllerFlags,
     given: PlanRun,
   ): Promise<void> {
     const { connected, out, command, note, overwriteCommand } = given;
@@ -116,10 +127,11 @@ export abstract class PlanCommand extends ConnectedCommand {
       given.operation ?? connected.options.operation ?? newOperationId(plan.base),
     );
     const run = { ...given, operation, fields: { ...given.fields, ...authorFields } };
-    if (flags["dry-run"]) return this.#printDryRun(plan, run, authors);
+    const view = { isKeysOnly: flags.keys };
+    if (flags["dry-run"]) return this.#printDryRun(plan, run, authors, view);
     if (plan.writeCount === 0) return this.#report(new Journal(plan), run, undefined, undefined);
 
-    const isPlanShown = !flags.yes && (await ask(plan, authors, run)) && out.isTerminal;
+    const isPlanShown = !flags.yes && (await ask(plan, authors, run, view)) && out.isTerminal;
     const { plan: settled, caveats = [] } = await this.#settled({ ...run, plan }, flags, run);
     // `apply` would reject the plan only after it has been saved, and `resume` takes a saved plan as accepted.
     assertAccepted(settled, run.accepted);
@@ -207,13 +219,14 @@ export abstract class PlanCommand extends ConnectedCommand {
     await this.#report(journal, run, kept, error);
   }
 
-  async #printDryRun(plan: Plan, run: PlanRun, authors: Authors): Promise<void> {
+  async #printDryRun(plan: Plan, run: PlanRun, authors: Authors, view: PlanView): Promise<void> {
     const { out, fields } = run;
     this.exitsOnBrokenPipe = true;
-    await printPlan(out, plan, { dryRun: true, ...fields });
+    await printPlan(out, plan, { dryRun: true, ...fields }, view);
     if (out.isJson) return;
     for (const line of [...authorLines(authors), ...caveatLines(run)]) out.notice(line);
     out.notice(`Dry run, nothing was written. Plan: ${countsText(plan.counts)}.`);
+    if (plan.counts.conflict > 0 && run.conflicts) out.notice(`Conflicts: ${run.conflicts.hint}.`);
     for (const line of atomicityLines(plan)) out.notice(line);
     if (plan.controllerManager !== undefined) out.notice(MANAGER_NOTICE);
   }
@@ -271,8 +284,8 @@ export abstract class PlanCommand extends ConnectedCommand {
 }
 
 /** Shows the plan and asks. Returns true if every key was shown. Throws like {@link confirm}. */
-async function ask(plan: Plan, authors: Authors, run: PlanRun): Promise<boolean> {
-  const { action, details = [], isWhole } = await questionFor(plan);
+async function ask(plan: Plan, authors: Authors, run: PlanRun, view: PlanView): Promise<boolean> {
+  const { action, details = [], isWhole } = await questionFor(plan, "", view);
   const more =
     isWhole && plan.fitsOneTransaction ? [] : ["--dry-run shows the whole plan.", ...atomicityLines(plan)];
   if (plan.counts.conflict > 0 && run.command !== "import")
@@ -372,10 +385,11 @@ function explainFailure(
   { resume, again }: { readonly resume: string | undefined; readonly again: string },
   signalled: ExitWith | undefined,
 ): Error {
-  const { pending, unknown } = journal.counts();
+  const { pending, unknown, delete: deleted } = journal.counts();
   const repeat = pending + unknown > 0 ? `run ${again}` : undefined;
   const nextStep = resume === undefined ? repeat : `write the remaining keys with: ${resume}`;
-  const hasDeleted = undoCommands.includes(command) && failureOf(failure).kind === "quota" && unknown === 0;
+  const isUndoAtFullQuota = undoCommands.includes(command) && failureOf(failure).kind === "quota";
+  const hasDeleted = isUndoAtFullQuota && unknown === 0 && deleted > 0;
   return stoppedError(failure, journal, nextStep, signalled, hasDeleted ? fullQuotaRemedy() : undefined);
 }
 

@@ -57,6 +57,19 @@ const countFields: Record<Outcome, string> = {
   pending: "pending",
 };
 
+/** The word for each write in a plan without values. They are those of `diff --keys`. */
+const differenceWords: Partial<Record<Outcome, string>> = {
+  create: "added",
+  overwrite: "changed",
+  delete: "removed",
+};
+
+/** How a plan is shown. */
+export interface PlanView {
+  /** If true, no part of a value is shown. */
+  readonly isKeysOnly?: boolean | undefined;
+}
+
 /** The kinds of write in the order in which plans and results list them. */
 export const writeActions = ["delete", "overwrite", "create"] as const;
 
@@ -84,24 +97,25 @@ export function countsText(counts: Counts): string {
     .join(", ");
 }
 
-/** Prints the whole plan as a diff, or in JSON with `fields` at the end. */
-export async function printPlan(out: Output, plan: Plan, fields: JsonRecord): Promise<void> {
+/** Prints the whole plan as a diff or a list of keys, or in JSON with `fields` at the end. */
+export async function printPlan(out: Output, plan: Plan, fields: JsonRecord, view: PlanView): Promise<void> {
   const list = new ListPrinter(out, "changes");
-  if (out.isJson) for (const step of plan) await list.add(stepRecord(step), "");
+  const printStep = view.isKeysOnly ? printKey : printDiff;
+  if (out.isJson) for (const step of plan) await list.add(stepRecord(step, view), "");
   else
     for (const part of [filter(plan, isHarmful), filter(plan, (step) => !isHarmful(step))])
-      for (const step of part) await printDiff(out, step);
+      for (const step of part) await printStep(out, step);
   await list.end({ ...countsRecord(plan.counts), atomic: plan.fitsOneTransaction, ...fields });
 }
 
-function stepRecord(step: Step): JsonRecord {
+function stepRecord(step: Step, { isKeysOnly }: PlanView): JsonRecord {
   const { action, key, before, after, lease } = step;
   return {
     action,
     ...toJsonField("key", toBytes(key)),
     ...kubernetesObjectOf(step),
-    ...(before !== undefined && toValueField("prevValue", toBytes(before))),
-    ...(after !== undefined && toValueField("value", toBytes(after))),
+    ...(!isKeysOnly && before !== undefined && toValueField("prevValue", toBytes(before))),
+    ...(!isKeysOnly && after !== undefined && toValueField("value", toBytes(after))),
     ...(isWrite(action) && lease !== undefined && lease !== "current" && { lease }),
     ...remarkFields(step),
   };
@@ -117,13 +131,29 @@ function remarkFields(step: Step): JsonRecord {
   };
 }
 
+/** Scripts split these lines, so the reasons go to stderr. */
+async function printKey(out: Output, step: Step): Promise<void> {
+  const key = keyText(toBytes(step.key));
+  await out.line(`${(differenceWords[step.action] ?? step.action).toUpperCase()}\t${key}`);
+  for (const reason of reasonsOf(step, { isKeysOnly: true })) out.notice(`  ${key}: ${reason}`);
+}
+
 async function printDiff(out: Output, step: Step): Promise<void> {
-  if (!isWrite(step.action)) return out.line(stepLines(step).join("\n"));
+  if (!isWrite(step.action)) {
+    await out.line(stepLines(step, {}).join("\n"));
+    if (step.action === "conflict" && kubernetesObjectOf(step)) await printValueDiff(out, step);
+    return;
+  }
   const key = toBytes(step.key);
   for (const remark of remarksOf(step)) await out.line(`${label(step.action)}${keyText(key)}: ${remark}`);
   if (kubernetesObjectOf(step)) await out.line(label(step.action) + subjectOf(step));
   if (step.before === step.after)
     return out.line(`Key ${keyText(key)} keeps its value; its lease changes to ${step.lease}`);
+  return printValueDiff(out, step);
+}
+
+async function printValueDiff(out: Output, step: Step): Promise<void> {
+  const key = toBytes(step.key);
   const [before, after] = [step.before, step.after].map((value) =>
     value === undefined ? value : toBytes(value),
   );
@@ -143,11 +173,13 @@ interface Group {
 /**
  * Returns the question for some steps, with their harm first. It lists keys of every action and of every author whose change is
  * discarded, so that many harmless steps hide no harmful one. It names every object of Kubernetes, except those that a controller
- * derives from others. The first overwritten objects and merged keys have a diff each. `isWhole` says whether it has every key and every such diff.
+ * derives from others. The first overwritten or conflicting objects and merged keys have a diff each. `isWhole` says whether it has
+ * every key and every such diff.
  */
 export async function questionFor(
   steps: Iterable<Step>,
   place = "",
+  view: PlanView = {},
 ): Promise<Omit<Confirmation, "yes"> & { readonly isWhole: boolean }> {
   const counts: Counts = {};
   const groups = new Map<string, Group>();
@@ -156,7 +188,8 @@ export async function questionFor(
   for (const step of steps) {
     counts[step.action] = (counts[step.action] ?? 0) + 1;
     const object = kubernetesObjectOf(step);
-    const isEdit = (object !== undefined && step.action === "overwrite") || isMerge(step);
+    const isObjectEdit = object !== undefined && (step.action === "overwrite" || step.action === "conflict");
+    const isEdit = !view.isKeysOnly && (isObjectEdit || isMerge(step));
     const diff = isEdit && diffCount++ < LISTED_KEYS_MAX ? await shortDiffOf(step) : undefined;
     if (isEdit && !diff?.isWhole) hasWholeDiffs = false;
     const form =
@@ -164,12 +197,12 @@ export async function questionFor(
     const name = [
       step.action,
       form,
-      ...(form === "count" ? [] : [diff && step.key, ...reasonsOf(step)]),
+      ...(form === "count" ? [] : [diff && step.key, ...reasonsOf(step, view)]),
     ].join();
     const group = groups.get(name) ?? { first: step, lines: [], form, count: 0 };
     group.count++;
     if (form !== "keys") group.lines.push(label(step.action) + subjectOf(step), ...(diff?.lines ?? []));
-    else if (group.count <= LISTED_KEYS_MAX) group.lines.push(...stepLines(step));
+    else if (group.count <= LISTED_KEYS_MAX) group.lines.push(...stepLines(step, view));
     groups.set(name, group);
   }
   // The user may have chosen a derived object itself.
@@ -199,7 +232,7 @@ export async function questionFor(
     );
   return {
     action: [parts.slice(0, -1).join(", "), ...parts.slice(-1)].filter(Boolean).join(" and ") + place,
-    details: sorted.flatMap(([, group]) => groupLines(group)),
+    details: sorted.flatMap(([, group]) => groupLines(group, view)),
     isWhole:
       hasWholeDiffs &&
       sorted.every(
@@ -208,14 +241,14 @@ export async function questionFor(
   };
 }
 
-function groupLines({ first, lines, form, count }: Group): string[] {
+function groupLines({ first, lines, form, count }: Group, view: PlanView): string[] {
   const start = label(first.action);
   if (form === "count") return [`${start}${countText(count, "object")} that Kubernetes maintains`];
   if (form === "keys")
     return count > LISTED_KEYS_MAX
       ? [...lines, `${start}... and ${count - LISTED_KEYS_MAX} more`, ...remarksOf(first).map(indented)]
       : lines;
-  const reasons = reasonsOf(first).flatMap((reason) =>
+  const reasons = reasonsOf(first, view).flatMap((reason) =>
     wrap(count > 1 ? `each of these ${count}: ${reason}` : reason, indented(""), LINE_COLUMNS).split("\n"),
   );
   // The further lines of a single object are its diff.
@@ -225,8 +258,8 @@ function groupLines({ first, lines, form, count }: Group): string[] {
 }
 
 /** Returns why a step is skipped, and its remarks. */
-function reasonsOf(step: Step): string[] {
-  return [...(step.action === "conflict" ? detailsOf(step).parts : []), ...remarksOf(step)];
+function reasonsOf(step: Step, view: PlanView): string[] {
+  return [...(step.action === "conflict" ? conflictDetailsOf(step, view) : []), ...remarksOf(step)];
 }
 
 /** Returns what a write does besides changing a value. */
@@ -242,10 +275,10 @@ function remarksOf({ action, laterAuthors, keptAuthors, isWantedSelected, remark
 }
 
 /** Describes a step on one line if that fits, and otherwise on several. */
-function stepLines(step: Step): string[] {
-  const start = `${label(step.action)}${subjectOf(step)}:`;
-  const { parts, separator } = detailsOf(step);
-  const line = `${start} ${parts.join(separator)}`;
+function stepLines(step: Step, view: PlanView): string[] {
+  const { parts, separator } = detailsOf(step, view);
+  const start = `${label(step.action)}${subjectOf(step)}${parts.length > 0 ? ":" : ""}`;
+  const line = parts.length > 0 ? `${start} ${parts.join(separator)}` : start;
   return [
     ...(line.length <= LINE_COLUMNS ? [line] : [start, ...parts.flatMap(detailLines)]),
     ...remarksOf(step).map(indented),
@@ -257,11 +290,12 @@ function detailLines(detail: string): string[] {
   return (indented(detail).length <= LINE_COLUMNS ? [detail] : detail.split(/ (?=-> )/)).map(indented);
 }
 
-function detailsOf(step: Step): { parts: string[]; separator?: string } {
+function detailsOf(step: Step, view: PlanView): { parts: string[]; separator?: string } {
   const { action, before, after } = step;
-  if (action === "conflict") return { parts: conflictDetailsOf(step), separator: ", " };
+  if (action === "conflict") return { parts: conflictDetailsOf(step, view), separator: ", " };
   if (action === "kept") return { parts: ["is not written"] };
   if (action === "leased") return { parts: ["only the owner of a lease can write it"] };
+  if (view.isKeysOnly) return { parts: [] };
   const fields = before && after ? changedFields(toBytes(before), toBytes(after)) : undefined;
   if (fields !== undefined) {
     const more =
@@ -278,11 +312,11 @@ function detailsOf(step: Step): { parts: string[]; separator?: string } {
   };
 }
 
-/** The values show whether the later change was a repair. An object's bytes are unreadable, and may be a Secret. */
-function conflictDetailsOf(step: Step): string[] {
+/** The values show whether the later change was a repair. An object gets a masked diff instead, because it may be a Secret. */
+function conflictDetailsOf(step: Step, { isKeysOnly }: PlanView): string[] {
   const { before, after, laterAuthors = [UNKNOWN_AUTHOR] } = step;
   const reason = `keeps a later change by ${authorsText(laterAuthors)}`;
-  if (kubernetesObjectOf(step)) return [reason];
+  if (isKeysOnly || kubernetesObjectOf(step)) return [reason];
   const offset = excerptOffsetOf(before, after);
   const textOf = (value: ByteString | undefined) =>
     value === undefined ? "no key" : excerptOf(value, offset);

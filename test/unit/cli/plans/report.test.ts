@@ -10,6 +10,44 @@ const custom = (kind: string, name: string, spec = {}) =>
   JSON.stringify({ apiVersion: "example.com/v1", kind, metadata: { name, uid: "1" }, spec });
 
 describe("questionFor", () => {
+  it("shows the diff of an object that is a conflict", async () => {
+    const [before, after] = [custom("Widget", "a", { size: 2 }), custom("Widget", "a", { size: 1 })];
+    const conflict = {
+      ...creation("/registry/example.com/widgets/shop/a", after),
+      action: "conflict",
+      before,
+    };
+    const { details } = await questionFor([conflict as Step]);
+    assert.match(details!.join("\n"), /keeps a later change.*- +size: 2\n.*\+ +size: 1/s);
+  });
+
+  it("names the keys without any part of a value if only keys are wanted", async () => {
+    const values = { before: '{"password":"hidden-1"}', after: '{"password":"hidden-2"}' };
+    const objects = {
+      before: custom("Widget", "a", { p: "hidden-1" }),
+      after: custom("Widget", "a", { p: "hidden-2" }),
+    };
+    const steps = [
+      creation("created", "hidden"),
+      { key: "deleted", action: "delete", before: "hidden" },
+      { key: "changed", action: "overwrite", ...values },
+      { key: "merged", action: "overwrite", ...values, remark: "merged with the changes by bob" },
+      { key: "hotfix", action: "conflict", ...values, laterAuthors: ["bob"] },
+      { key: "/registry/example.com/widgets/shop/a", action: "overwrite", ...objects },
+      { key: "/registry/example.com/widgets/shop/b", action: "conflict", ...objects },
+    ] as Step[];
+    const text = (await questionFor(steps, "", { isKeysOnly: true })).details!.join("\n");
+    assert.doesNotMatch(text, /hidden|password/);
+    for (const line of [
+      "create     created",
+      "delete     deleted",
+      "overwrite  changed",
+      "overwrite  merged",
+    ])
+      assert.ok(text.split("\n").includes(line), text);
+    assert.match(text, /hotfix: keeps a later change by bob/);
+  });
+
   it("names every object of Kubernetes, however many precede it", async () => {
     const { action, details } = await questionFor([
       ...Array.from({ length: 300 }, (_, index) => creation(`/registry/configmaps/shop/item-${index}`)),
