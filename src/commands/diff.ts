@@ -19,9 +19,12 @@ import {
   differenceRecord,
   differencesOf,
   diffText,
+  ErasedKeys,
+  isErased,
   type KeyDifference,
   type LastChange,
   PastStore,
+  type Point,
   readKeys,
   reportLateTimes,
   withLastChanges,
@@ -33,7 +36,7 @@ import { limits } from "../lib/limits.ts";
 export default class Diff extends ConnectedCommand {
   static override summary = "Show how the keys under a prefix have changed.";
   static override description =
-    `Compares two states and prints a unified diff of each key whose value or lease differs, after a line with the author of its last change. Changes between the two states that cancel out are not shown. Kubernetes objects are compared as YAML, without their status and with Secrets masked. Exits with code 0 whether or not there are differences, and with code 8 if a state is older than the change log.`;
+    `Compares two states and prints a unified diff of each key whose value or lease differs, after a line with the author of its last change. Changes between the two states that cancel out are not shown. Kubernetes objects are compared as YAML, without their status and with Secrets masked. Exits with code 0 whether or not there are differences, and with code 8 if a state is older than the change log. If "compact --forget" has erased a value that the comparison needs, that key is named instead of compared, and the exit code is 6.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/ --since 1h",
     "<%= config.bin %> <%= command.id %> config/ --rev 100..200",
@@ -75,16 +78,15 @@ export default class Diff extends ConnectedCommand {
     const progress = new ProgressLine(out, "reading");
     const store = await PastStore.open(connected, progress);
     await reportLateTimes(out, store, flags.since, flags.until);
-    const before = await readKeys(store, range, {
-      rev: revisions?.from,
-      at: flags.since,
-      mayPrecedeCluster: true,
-    });
-    const after = await readKeys(store, range, { rev: revisions?.to, at: flags.until });
+    const read = (point: Point) => readKeys(store, range, point, { acceptsErased: true });
+    const before = await read({ rev: revisions?.from, at: flags.since, mayPrecedeCluster: true });
+    const after = await read({ rev: revisions?.to, at: flags.until });
     const [from, to] = [before.revision, after.revision];
     const printer = new ListPrinter(out, "changes");
     const counts = { added: 0, changed: 0, removed: 0 };
+    const erased = new ErasedKeys();
     const print = async (each: KeyDifference, last?: LastChange): Promise<void> => {
+      if (isErased(each.before) || isErased(each.after)) return erased.add(each.key);
       counts[each.type] += 1;
       if (out.isTerminal) progress.clear();
       if (out.isJson || flags.keys) {
@@ -109,10 +111,11 @@ export default class Diff extends ConnectedCommand {
     } finally {
       progress.clear();
     }
-    await printer.end({ fromRevision: from, toRevision: to, counts });
+    await printer.end({ fromRevision: from, toRevision: to, counts, ...erased.fields });
     out.remark(
       `${counts.added} added, ${counts.changed} changed, ${counts.removed} removed · rev ${from}..${to}`,
     );
+    erased.assertNone(out, "diff");
   }
 
   protected override async dispose(): Promise<void> {

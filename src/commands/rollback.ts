@@ -43,7 +43,7 @@ import { type Command, commandText, type Word } from "../lib/text/command-text.t
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
   static override description =
-    `Restores the old values and deletes the keys that did not exist then. This undoes all later changes; to undo only some, use undo. It reaches back as far as the change log, by default 30 days. The command shows its plan with the authors of the values that it replaces, and asks first. It writes new revisions, so it can be undone too.
+    `Restores the old values and deletes the keys that did not exist then. This undoes all later changes; to undo only some, use undo. It reaches back as far as the change log, by default 30 days. A key whose old value "compact --forget" has erased stays as it is, and the exit code is 6. The command shows its plan with the authors of the values that it replaces, and asks first. It writes new revisions, so it can be undone too.
 
 ${relativeTimeHelp}
 

@@ -52,11 +52,11 @@ function verdictFor(
   { objects, leases, busyBefore, selected }: Evidence,
 ): Verdict {
   const { key, wanted } = step;
-  // No rule can restore an erased value, so such a key is reported as a plain one, even if it is an object.
+  // `PlanBuilder` skips and names a key whose wanted value is erased. It needs no consent, unlike a thinned one.
   const isErased = wanted?.isErased === true;
   const isThinned = wanted?.isThinned === true;
 
-  const object = isErased ? undefined : objectStepOf(step, objects, past.hasLaterObjectEdit);
+  const object = objectStepOf(step, objects, past.hasLaterObjectEdit);
   if (object !== undefined) return { kind: "object", object };
   // Kubernetes' leases and events are never restored, so their lost values are not reported.
   if (isThinned && isUnwantedRoutine(key)) return { kind: "ignored" };

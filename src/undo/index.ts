@@ -30,7 +30,7 @@ export {
 } from "./caveats.ts";
 export { type BusyRun, groupRuns } from "./change-sets/busy-runs.ts";
 export { isFoldedWrite } from "./change-sets/cascades/object-entries.ts";
-export { classifyValue } from "./change-sets/cascades/object-state.ts";
+export { classifyValue, isErasedObject } from "./change-sets/cascades/object-state.ts";
 export {
   type ChangeSet,
   changeCountOf,

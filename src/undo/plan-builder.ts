@@ -69,7 +69,13 @@ export class PlanBuilder {
 function unlessErased(step: KeyStep): KeyStep {
   const { key, action, wanted, current } = step;
   if (!wanted?.isErased || action === "unchanged") return step;
-  const remark = 'the earlier value has been erased with "compact --forget"';
+  const state =
+    current === undefined
+      ? "it stays deleted"
+      : step.laterAuthors === undefined
+        ? "it keeps its current value"
+        : "it keeps the value of a later change";
+  const remark = `${state}, because the earlier value has been erased with "compact --forget"`;
   return { key, action: "kept", wanted: current, current, authors: [], remark, isLoss: true };
 }
 

@@ -12,6 +12,7 @@ import { escapeControls, keyText, toJsonField } from "../framework/output/escape
 import { type JsonRecord, toPutRecord } from "../framework/output/json-records.ts";
 import { unifiedDiff } from "../framework/terminal/unified-diff.ts";
 import { SortedList, type SpillFile } from "../plans/index.ts";
+import { isErased } from "./erased-keys.ts";
 import { type PastKeys, stampsOf } from "./past-state.ts";
 import type { PastStore } from "./past-store.ts";
 
@@ -44,13 +45,17 @@ async function* keysOf({ pages }: PastKeys): AsyncGenerator<KeyValue, undefined>
   for await (const page of pages) yield* page;
 }
 
-/** Returns how a key that exists in at least one state differs. A put of the same value and lease is no difference. */
+/**
+ * Returns how a key that exists in at least one state differs. A put of the same value and lease is no difference. An erased version
+ * equals only itself.
+ */
 function differenceTypeOf(
   old: KeyValue | undefined,
   now: KeyValue | undefined,
 ): KeyDifference["type"] | undefined {
   if (old === undefined) return "added";
   if (now === undefined) return "removed";
+  if (isErased(old) || isErased(now)) return old.revision === now.revision ? undefined : "changed";
   return old.message.value === now.message.value && old.lease === now.lease ? undefined : "changed";
 }
 

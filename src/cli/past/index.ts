@@ -9,6 +9,7 @@ export {
   toKeyValue,
   withLastChanges,
 } from "./differences.ts";
+export { ErasedKeys, isErased } from "./erased-keys.ts";
 export { recordUndoOnEtcd } from "./etcd-undos.ts";
 export { type HistoryEntry, rangeOfKey } from "./key-history.ts";
 export { findMatchingKeys } from "./matching-keys.ts";

@@ -1,6 +1,13 @@
 /** Reads the keys of a past state, their stamps, and the history of one key. */
 
-import type { CompactedError, KeyRange, KeyValue, MetaStoreError, Namespace } from "../../client/index.ts";
+import {
+  type CompactedError,
+  type KeyRange,
+  type KeyValue,
+  type MetaStoreError,
+  type Namespace,
+  thinnedError,
+} from "../../client/index.ts";
 import type { ChangeRecord, Gap } from "../../history/change-files/index.ts";
 import { stampOf } from "../../history/change-files/to-change.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
@@ -33,19 +40,39 @@ export interface PastKeys {
   readonly pages: AsyncIterable<readonly KeyValue[]>;
 }
 
+export interface ReadKeysOptions {
+  readonly keysOnly?: boolean;
+  /** If true, an erased value is no error. The caller must not use its empty value, and has to report the key. See `ErasedKeys`. */
+  readonly acceptsErased?: boolean;
+  /** If true, the same holds for a thinned value too. */
+  readonly acceptsThinned?: boolean;
+}
+
 /** @throws ExplainedError (exit code 8) if the history does not reach back to the point. */
 export async function readKeys(
   store: PastStore,
   range: KeyRange,
   point: Point,
-  { keysOnly = false, acceptsThinned = false } = {},
+  { keysOnly = false, acceptsErased = false, acceptsThinned = false }: ReadKeysOptions = {},
 ): Promise<PastKeys> {
   const wanted = await resolve(store, range, point).catch((error) => explain(store, error));
+  const assertAccepted = (kvs: readonly KeyValue[]): void => {
+    if (!acceptsErased || acceptsThinned || keysOnly) return;
+    for (const { message } of kvs) {
+      const { isThinned, isErased } = message as ChangeRecord;
+      if (isThinned && !isErased) throw thinnedError(message);
+    }
+  };
   const start = async (source: Namespace | RecordedPast) => {
-    const rest = source.pastPages(range, { revision: wanted ?? 0, keysOnly, acceptsThinned });
+    const rest = source.pastPages(range, {
+      revision: wanted ?? 0,
+      keysOnly,
+      acceptsThinned: acceptsThinned || acceptsErased,
+    });
     // The first page shows whether the revision can be read.
     const { done, value: first } = await rest.next();
     assert(!done, "a read of past keys has returned no page");
+    assertAccepted(first.kvs);
     return { first, rest };
   };
   const { first, rest } = await start(store.client).catch((error) =>
@@ -54,6 +81,7 @@ export async function readKeys(
   async function* pages(): AsyncGenerator<readonly KeyValue[]> {
     yield first.kvs;
     for await (const { kvs } of rest) {
+      assertAccepted(kvs);
       store.counter?.advance(kvs.length);
       yield kvs;
     }

@@ -11,6 +11,7 @@ import { commandText } from "../../lib/text/command-text.ts";
 import {
   findRedoneByRollback,
   firstChangeOf,
+  isErasedObject,
   LeaseReader,
   ObjectSteps,
   PlanBuilder,
@@ -64,7 +65,7 @@ export async function planRollback(
     const current = toVersion(difference.before?.message);
     const wanted = toVersion(difference.after?.message);
     if (wanted !== undefined) unchanged--;
-    if (wanted?.isThinned) continue;
+    if (wanted?.isThinned && isUnwantedRoutine(fromBytes(difference.key))) continue;
     await leases.read(wanted);
     const restoration = { key: fromBytes(difference.key), wanted, current };
     const author = last && authorOf(last);
@@ -73,7 +74,9 @@ export async function planRollback(
       action: restoreActionFor(restoration, leases),
       authors: author === undefined ? [] : [author],
     };
-    if (!objectSteps.takes(step)) steps.add(step);
+    // The policy has to know an erased object, because others can depend on it.
+    if (isErasedObject(step.key, wanted)) objectSteps.add({ step, intent: undefined, isIgnored: false });
+    else if (!objectSteps.takes(step)) steps.add(step);
   }
   const period = { from: after.revision + 1, to: before.revision };
   const span = await fromFirstChange(store, range, period);
@@ -100,9 +103,13 @@ async function fromFirstChange(store: PastStore, range: KeyRange, span: Span): P
   return first === undefined || missing.error ? span : { ...span, from: first.revision };
 }
 
-/** Kubernetes' leases are the first values that a full log drops, and a rollback never writes them. */
+/**
+ * Fails for a thinned value. Kubernetes' leases are the first values that a full log drops, and a rollback never writes them. The key
+ * of an erased value gets a step that keeps it as it is.
+ */
 function assertKept(version: KeyValue["message"], { key, rangeEnd }: KeyRange, revision: number): void {
-  if (!toVersion(version)?.isThinned || isUnwantedRoutine(version.key)) return;
+  const { isThinned, isErased } = toVersion(version) ?? {};
+  if (!isThinned || isErased || isUnwantedRoutine(version.key)) return;
   const error = thinnedError(version);
   const prefix = key === OPEN_END ? EMPTY : key;
   if (rangeEnd !== prefixEnd(prefix)) throw error;
@@ -111,9 +118,9 @@ function assertKept(version: KeyValue["message"], { key, rangeEnd }: KeyRange, r
     ["--all"],
     { key: prefix },
     ["--rev", `${revision + 1}..`],
-    ...(error.isErased ? [] : [["--skip-gaps"] as const]),
+    ["--skip-gaps"],
   );
   throw new ExplainedError(error, {
-    hint: `${thinnedHint(version.key, error.isErased)}; to restore the other keys, run "${command}"`,
+    hint: `${thinnedHint(version.key)}; to restore the other keys, run "${command}"`,
   });
 }

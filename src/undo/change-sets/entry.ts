@@ -21,7 +21,8 @@ import {
 import { locate } from "../../kubernetes/index.ts";
 import { NO_OPERATION } from "../../lib/api/change-query.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import { checkOf, checkText, joinsSet, originOf } from "./change-set.ts";
+import { isErasedObject } from "./cascades/object-state.ts";
+import { checkOf, checkText, isUnlabelled, joinsSet, originOf } from "./change-set.ts";
 import type { ChangeId } from "./id.ts";
 import { readableKeys } from "./selection.ts";
 
@@ -69,7 +70,9 @@ export async function resolveEntry(
     for (const change of changes.filter(isCandidate)) {
       if (isRoutine(change)) routineSum = (routineSum + checkOf(change)) | 0;
       else addTo(sums, change.revision, change);
-      if (!isRoutine(change) && joinsSet(change)) joined.add(change.revision);
+      const isErasedWrite =
+        !keysOnly && isUnlabelled(change.stamp) && isErasedObject(change.key, change.after ?? change.before);
+      if (!isRoutine(change) && joinsSet(change) && !isErasedWrite) joined.add(change.revision);
       mayHaveObjects ||= locate(change.key) !== undefined;
     }
   }

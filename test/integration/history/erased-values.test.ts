@@ -54,20 +54,15 @@ describe("compact --forget --match", function () {
     assert.equal(await run("log app/ -o json"), list);
     const undone = await run(`undo ${JSON.parse(list).sets[0].id} --overwrite --yes`, 6);
     assert.match(
-      undone,
-      /Not undone: the earlier value has been erased.*\n {2}app\/password\n {2}app\/token\n/,
+      undone.replace(/\s+/g, " "),
+      /Not undone: it keeps its current value, because the earlier value has been erased with "compact --forget"\. app\/password Not undone: it stays deleted, .*\. app\/token/,
     );
     assert.equal(await contents(), "app/color=blue app/password=new");
   });
 
   it("says that a value has been erased in every read that needs it", async () => {
     await erase("app/password", "app/token");
-    for (const command of [
-      `get app/password --rev ${leaked}`,
-      `diff app/ --rev ${leaked}`,
-      `export app/ --rev ${leaked}`,
-      `rollback app/ --prefix --rev ${leaked} --yes`,
-    ])
+    for (const command of [`get app/password --rev ${leaked}`, `get app/ --prefix --rev ${leaked}`])
       assert.match(await run(command, 8), /has erased the value that "app\/password" got in revision/);
     assert.equal(await contents(), "app/color=red app/password=new");
     assert.match(await run(`get app/color --rev ${leaked}`), /^blue/);
@@ -76,6 +71,34 @@ describe("compact --forget --match", function () {
     const read = async (path: string) => await (await fetch(`http://${endpoint}/v1/${path}`)).text();
     assert.match(await read(`keys/app/password?revision=${leaked}`), /has erased the value/);
     assert.equal(JSON.parse(await read("history/app/password")).changes[1].isErased, true);
+  });
+
+  it("compares the other keys of the prefix in a diff, and names the erased ones", async () => {
+    await erase("app/password", "app/token");
+    const names = /leaves out 2 keys .* has erased: "app\/password", "app\/token"/;
+    const output = await run(`diff app/ --rev ${leaked}`, 6);
+    assert.match(output, /-blue\n(.*\n)?\+red\n/);
+    assert.match(output, names);
+    assert.match(
+      await run(`diff app/ --rev ${rotated}..${leaked} --keys`, 6),
+      /^CHANGED\tapp\/color\n[^\t]*$/,
+    );
+    const { stdout } = await metastore(["diff", "app/", "--rev", `${leaked}`, "-o", "json"], {
+      env: { METASTORE_ENDPOINTS: endpoint },
+    });
+    assert.deepEqual(JSON.parse(stdout).erased, [{ key: "app/password" }, { key: "app/token" }]);
+    // The token has one version in both of these states, so its value is not needed.
+    assert.match(await run(`diff app/token --rev ${leaked - 1}..${leaked} --keys`), /^$/);
+  });
+
+  it("rolls the other keys back, and neither writes nor deletes an erased one", async () => {
+    await client.put("app/password", "");
+    await erase("app/password", "app/token");
+    const output = await run(`rollback app/ --prefix --rev ${leaked} --yes`, 6);
+    assert.deepEqual(output.match(/^ {2}app.*/gm)?.sort(), ["  app/password", "  app/token"]);
+    assert.equal(await contents(), "app/color=blue app/password=");
+    await run(`rollback app/token --rev ${leaked} --yes`, 6);
+    assert.equal(await contents(), "app/color=blue app/password=");
   });
 
   it("undoes a later change of an erased key", async () => {

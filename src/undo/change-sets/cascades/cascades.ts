@@ -13,6 +13,7 @@ import {
   readChanges,
 } from "../../../history/index.ts";
 import {
+  builtInOwnerKeysOf,
   containerKeysOf,
   isCustomResource,
   isTransient,
@@ -30,8 +31,8 @@ import {
   accountOf,
   decodeChange,
   isLive,
-  isObjectChange,
   type ObjectChange,
+  ObjectFilter,
   objectDetail,
   ownersOf,
   type State,
@@ -41,24 +42,32 @@ import {
 
 /** The time after which a cascade without terminating objects is assumed to have ended. */
 export const QUIET_MS = 120_000;
-/** An encrypted object hides its owner. It joins a cascade that deleted a likely owner in its namespace at most this long before. */
+/** An unreadable object hides its owner. It joins a cascade that deleted a likely owner in its namespace at most this long before. */
 const HIDDEN_OWNER_MS = 10_000;
 /** Number of an object's owners that are compared. A writer can list tens of thousands. */
 const OWNERS_MAX = 100;
 /** Number of characters of a UID or a namespace that are compared. Valid ones are shorter. */
 const NAME_LENGTH_MAX = 64;
+/** The same for the group, the kind and the name of an owner. */
+const OWNER_NAME_LENGTH_MAX = 253;
+
+type OwnerName = Readonly<Record<"group" | "kind" | "name", string>>;
 
 /** What a change means for cascades. It has no values, so that a list can hold many. */
 export interface CascadeEvent extends Pick<Change, "key" | "revision" | "stamp"> {
   readonly wasLive: boolean;
-  /** The result of an update is `unknown` if the value is encrypted. */
+  /** The result of an update is `unknown` if the new value is unreadable. */
   readonly result: "live" | "marked" | "removed" | "unknown";
   /** From `scopedUid`. */
   readonly uid: string | undefined;
   readonly ownerUids: readonly string[];
   /** The scoped UIDs and the keys of the other objects whose deletion takes this one along. */
   readonly causes: readonly string[];
-  readonly isEncrypted: boolean;
+  /** The kinds and the names of the owners. They identify an owner whose UID has been erased. */
+  readonly owners: readonly OwnerName[];
+  /** True if the earlier value is encrypted or erased, or cannot be decoded. */
+  readonly isUnreadable: boolean;
+  readonly isErased: boolean;
 }
 
 export interface Cascade {
@@ -96,10 +105,10 @@ export function cascadeEventOf({
   before,
   after,
 }: ObjectChange): CascadeEvent {
-  const isEncrypted = before?.encryptionKey !== undefined;
+  const isUnreadable = before !== undefined && before.object === undefined;
   const uid = uidOf(after ?? before);
   const written = isLive(after) ? "live" : "marked";
-  const result = after === undefined ? "removed" : isEncrypted ? "unknown" : written;
+  const result = after === undefined ? "removed" : before && after.object === undefined ? "unknown" : written;
   return {
     key,
     revision,
@@ -112,8 +121,16 @@ export function cascadeEventOf({
       // Without a copy, V8 would keep the whole value from which the UID was sliced.
       .map((owner) => structuredClone(owner.uid.slice(0, NAME_LENGTH_MAX))),
     causes: causesOf(location, before),
-    isEncrypted,
+    owners: ownersOf(before).slice(0, OWNERS_MAX).map(ownerNameOf),
+    isUnreadable,
+    isErased: before?.isErased === true,
   };
+}
+
+function ownerNameOf({ apiVersion = "", kind = "", name = "" }: ReturnType<typeof ownersOf>[number]): OwnerName {
+  const group = apiVersion.slice(0, Math.max(apiVersion.indexOf("/"), 0));
+  const copy = (text: string): string => structuredClone(text.slice(0, OWNER_NAME_LENGTH_MAX));
+  return { group: copy(group), kind: copy(kind), name: copy(name) };
 }
 
 /** Returns the time between two changes in milliseconds, or NaN if it is not recorded. */
@@ -126,7 +143,9 @@ export class Cascades {
   readonly terminating = new Map<ByteString, Cascade>();
   /** The cascade of each deleted object, by its UID, by its key, and by its Helm release. */
   readonly #deleted = new Map<string, Cascade>();
-  /** For each namespace, the last deletion that an encrypted object can follow. */
+  /** The keys of the deleted objects whose values are erased. */
+  readonly #erased = new Set<ByteString>();
+  /** For each namespace, the last deletion that an unreadable object can follow. */
   readonly #likelyOwners = new Map<string, { readonly event: CascadeEvent; readonly cascade: Cascade }>();
 
   /**
@@ -140,14 +159,17 @@ export class Cascades {
     const cascade = this.#cascadeOf(event, place, mayBeRoot);
     const names = [key, uid || key, releaseRecordOf(key)?.release ?? key];
     this.terminating.delete(key);
+    if (cascade !== undefined && event.isErased) this.#erased.add(key);
+    else if (cascade === undefined) this.#erased.delete(key);
     if (cascade === undefined) {
       for (const name of names) this.#deleted.delete(name);
       return undefined;
     }
     for (const name of names) this.#deleted.set(name, cascade);
-    if (result === "marked") this.terminating.set(key, cascade);
+    // An erased update cannot take a mark back.
+    if (result === "marked" || (result === "unknown" && event.isErased)) this.terminating.set(key, cascade);
     // Secrets are usually owned by an operator's resource, or by the StatefulSet that it owns. A token belongs to its account.
-    const continuesOwner = (event.isEncrypted || resource === "statefulsets") && cascade.first !== event;
+    const continuesOwner = (event.isUnreadable || resource === "statefulsets") && cascade.first !== event;
     if (isCustomResource(resource) || resource === "serviceaccounts" || continuesOwner)
       this.#likelyOwners.set(place, { event, cascade });
     if (!isTransient(resource)) cascade.keys.add(key);
@@ -158,20 +180,32 @@ export class Cascades {
   #cascadeOf(event: CascadeEvent, place: string, mayBeRoot: boolean): Cascade | undefined {
     if (event.result === "live") return undefined;
     if (!event.wasLive) return this.terminating.get(event.key);
+    // An erased version does not show its mark.
+    if (event.isErased && this.terminating.has(event.key)) return this.terminating.get(event.key);
     const { prefix = "", namespace } = locate(event.key) ?? {};
     const owners = event.ownerUids.flatMap((uid) => [
       scopedUid(prefix, namespace, uid),
       scopedUid(prefix, undefined, uid),
     ]);
-    const caused = [...owners, ...event.causes].map((cause) => this.#deleted.get(cause)).find(Boolean);
+    const caused = [...owners, ...event.causes, ...this.#erasedOwnerKeysOf(event)]
+      .map((cause) => this.#deleted.get(cause))
+      .find(Boolean);
     if (caused !== undefined || event.result === "unknown") return caused;
     // The records of a release are one object, which has no owner.
     const { release } = releaseRecordOf(event.key) ?? {};
     const uninstall = release && this.#deleted.get(release);
     if (uninstall && !(msBetween(uninstall.last, event) > QUIET_MS)) return uninstall;
-    const owner = event.isEncrypted && release === undefined ? this.#likelyOwners.get(place) : undefined;
+    const owner = event.isUnreadable && release === undefined ? this.#likelyOwners.get(place) : undefined;
     if (owner && !(msBetween(owner.event, event) > HIDDEN_OWNER_MS)) return owner.cascade;
     return mayBeRoot ? { first: event, last: event, keys: new Set() } : undefined;
+  }
+
+  #erasedOwnerKeysOf({ key, owners }: CascadeEvent): ByteString[] {
+    if (this.#erased.size === 0) return [];
+    const location = locate(key) as Location;
+    return owners
+      .flatMap((owner) => builtInOwnerKeysOf(location, owner))
+      .filter((each) => this.#erased.has(each));
   }
 }
 
@@ -200,24 +234,34 @@ export async function readableKeysAround(
 
 /**
  * Yields the changes of the cascades of some roots, oldest first.
- * @param roots - The search does not end before `to`.
+ * @param roots - The search does not end before `to`. The change `known` has begun a deletion, even if its values no longer show that.
  */
 export async function* followCascades(
   store: HistoryStore,
   query: Span & { readonly keys: KeySet },
-  roots: { readonly to: number; has(change: Change): boolean },
+  roots: {
+    readonly to: number;
+    readonly known?: Pick<Change, "key" | "revision">;
+    has(change: Change): boolean;
+  },
   missing: MissingHandlers,
 ): AsyncGenerator<Change, void> {
   const decoder = await loadDecoder();
   const cascades = new Cascades();
+  const objects = new ObjectFilter(roots.known?.key);
   let last: Change | undefined;
   const detail = { ...objectDetail, isOldestFirst: true };
   for await (const { changes } of readChanges(store, { ...query, ...detail }, missing)) {
-    for (const change of changes.filter(isObjectChange)) {
+    for (const change of changes.filter((each) => objects.passes(each))) {
       const isQuiet =
         last === undefined || (cascades.terminating.size === 0 && msBetween(last, change) > QUIET_MS);
       if (isQuiet && change.revision > roots.to) return;
-      if (cascades.add(cascadeEventOf(decodeChange(decoder, change)), roots.has(change)) === undefined)
+      const event = cascadeEventOf(decodeChange(decoder, change));
+      const isKnownMark =
+        event.result === "unknown" &&
+        change.key === roots.known?.key &&
+        change.revision === roots.known.revision;
+      if (cascades.add(isKnownMark ? { ...event, result: "marked" } : event, roots.has(change)) === undefined)
         continue;
       last = change;
       yield change;

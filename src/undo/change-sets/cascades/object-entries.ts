@@ -41,8 +41,8 @@ import {
   isExpiring,
   isLive,
   isMarked,
-  isObjectChange,
   isSameContent,
+  ObjectFilter,
   objectDetail,
 } from "./object-state.ts";
 import { checkOfRoot } from "./select-deletion.ts";
@@ -70,6 +70,7 @@ export class ObjectEntries {
   readonly #selection: Selection;
   readonly #grouper: ChangeSetGrouper;
   readonly #names: readonly string[];
+  readonly #objects = new ObjectFilter();
   readonly #listed = new WeakSet<Cascade>();
   /** The changes of objects in the current batch, by revision and newest first. */
   #entries = new Map<number, Entry[]>();
@@ -137,7 +138,7 @@ export class ObjectEntries {
     for await (const { changes } of readChanges(this.#store, { ...query, ...detail }, onMissing)) {
       for (const change of changes) {
         if (end.isBefore(change)) return change.revision + 1;
-        if (!keys.has(change.key) || !isObjectChange(change)) continue;
+        if (!keys.has(change.key) || !this.#objects.passes(change)) continue;
         decoder ??= await loadDecoder();
         if (!this.#objectNames.has(change.key))
           this.#objectNames.set(change.key, objectNameOf(change.key, (change.after ?? change.before)?.value));

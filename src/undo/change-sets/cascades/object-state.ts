@@ -19,6 +19,7 @@ import {
   type Location,
   loadDecoder,
   locate,
+  USUAL_PREFIXES,
   withoutStatus,
 } from "../../../kubernetes/index.ts";
 import type { ByteString } from "../../../lib/text/byte-string.ts";
@@ -45,7 +46,7 @@ const workloads = new Set([
 const AUTOMATIC_API_SERVICE = "kube-aggregator.kubernetes.io/automanaged";
 const ROLLOUT_COUNTER = "deployment.kubernetes.io/revision";
 
-/** A version, with its object unless the value is encrypted or cannot be decoded. */
+/** A version, with its object unless the value is encrypted or erased, or cannot be decoded. */
 export interface State extends Version {
   readonly object?: ApiObject | undefined;
   /** The provider and the name of the key, if the value is encrypted. */
@@ -75,9 +76,46 @@ export function versionOf(state: State | undefined): Version | undefined {
   return version;
 }
 
+/**
+ * Returns whether a version was an object before its value was erased. Only its key can show that.
+ * @param clusters - The prefixes besides the usual ones that are known to have a cluster.
+ */
+export function isErasedObject(
+  key: ByteString,
+  version: Version | undefined,
+  clusters?: ReadonlySet<ByteString>,
+): boolean {
+  const prefix = version?.isErased ? locate(key)?.prefix : undefined;
+  return prefix !== undefined && (USUAL_PREFIXES.includes(prefix) || clusters?.has(prefix) === true);
+}
+
 /** The change needs its values. */
 export function isObjectChange({ key, before, after }: Pick<Change, "key" | "before" | "after">): boolean {
-  return holdsObject(key, before?.value) || holdsObject(key, after?.value);
+  return (
+    holdsObject(key, before?.value) || holdsObject(key, after?.value) || isErasedObject(key, after ?? before)
+  );
+}
+
+/** Recognizes the changes of objects in a sequence. An erased one under an unusual prefix counts once that prefix has had an object. */
+export class ObjectFilter {
+  readonly #clusters = new Set<ByteString>();
+
+  /** @param knownKey - The key of an object. */
+  constructor(knownKey?: ByteString) {
+    if (knownKey !== undefined) this.#addClusterOf(knownKey);
+  }
+
+  passes(change: Change): boolean {
+    if (!isObjectChange(change))
+      return isErasedObject(change.key, change.after ?? change.before, this.#clusters);
+    this.#addClusterOf(change.key);
+    return true;
+  }
+
+  #addClusterOf(key: ByteString): void {
+    if (!USUAL_PREFIXES.some((prefix) => key.startsWith(prefix)))
+      this.#clusters.add((locate(key) as Location).prefix);
+  }
 }
 
 /** Decodes a change that has passed {@link isObjectChange}. */
@@ -144,17 +182,23 @@ export function beginsDeletion({ before, after }: ObjectChange): boolean {
 /** Compares the UIDs. If one cannot be read, a key that was created again holds another object, unless it has the same bytes. */
 export function isSameObject(left: State, right: State): boolean {
   if (uidOf(left) && uidOf(right)) return uidOf(left) === uidOf(right);
-  return left.createRevision === right.createRevision || left.value === right.value;
+  return left.createRevision === right.createRevision || hasSameBytes(left, right);
 }
 
 /** Returns whether two versions differ at most in what controllers report. */
 export function isSameContent(left: State | undefined, right: State | undefined): boolean {
-  if (left?.value === right?.value) return true;
+  if (hasSameBytes(left, right)) return true;
   return (
     left?.object !== undefined &&
     right?.object !== undefined &&
     contentOf(left.object) === contentOf(right.object)
   );
+}
+
+/** An erased version equals only itself. */
+function hasSameBytes(left: Version | undefined, right: Version | undefined): boolean {
+  if (left?.isErased || right?.isErased) return left?.modRevision === right?.modRevision;
+  return left?.value === right?.value;
 }
 
 function contentOf(object: ApiObject): string {
@@ -220,7 +264,7 @@ export function isUsualOwner(resource: string): boolean {
   return workloads.has(resource) || isCustomResource(resource);
 }
 
-/** The options of a query for objects. Leases are the only objects that are thinned, and no rule needs their past values. */
+/** The options of a query for objects. Leases are the only objects that are thinned, and no rule needs their past values. An erased object is unreadable. */
 export const objectDetail = { hasPrevious: true, skipsRoutine: true, acceptsThinned: true };
 
 /** Yields the decoded changes of the objects in a query. */

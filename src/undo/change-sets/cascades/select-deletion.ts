@@ -107,7 +107,7 @@ export async function selectNamespace(
     if ((change.after ?? change.before)?.object === undefined)
       throw new UndoError(
         { kind: "unreadableNamespace", namespace, gaps: [] },
-        `cannot find where the deletion of the namespace ${namespace} began, because its Namespace object is encrypted or in an unknown format`,
+        `cannot find where the deletion of the namespace ${namespace} began, because its Namespace object is encrypted, erased or in an unknown format`,
       );
     if (beginsDeletion(change)) return selectCascade(store, all, change, change.revision, missing);
     if (isWithinDeletion && isLive(change.after)) break;
@@ -131,7 +131,7 @@ async function selectCascade(
   const location = locate(root.key) as Location;
   const cluster = keysOfCluster(location.prefix, namespaceOf(location));
   const nameOf = ({ revision, key }: Root) => `${revision} ${key}`;
-  const roots = { to: listedTo, has: (change: Change) => nameOf(change) === nameOf(root) };
+  const roots = { to: listedTo, known: root, has: (change: Change) => nameOf(change) === nameOf(root) };
   const members = new Set<string>();
   const from = root.revision;
   let last = root;
