@@ -2,7 +2,7 @@
 
 import { CommandError, ConnectedCommand, exitCode } from "../cli/framework/index.ts";
 import { startOperation } from "../cli/framework/operation.ts";
-import { noOperationsText } from "../lib/api/stamp.ts";
+import { noOperationsText, shownOperation } from "../lib/api/stamp.ts";
 
 export default class Operation extends ConnectedCommand {
   static override summary = "Print an ID that groups the writes of a script.";
@@ -16,14 +16,15 @@ The command writes nothing, and needs no permission for any key. An operation do
     const { flags } = await this.parse(Operation);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    const id = await startOperation(client);
-    if (id === undefined)
+    const operation = await startOperation(client);
+    if (operation === undefined)
       throw new CommandError(
         "UNIMPLEMENTED",
         exitCode.runtime,
         (await client.maintenance.dropsOperations()) ? noOperationsText.upgrade : noOperationsText.etcd,
         "write the keys with one batch or import, which prints how to undo them",
       );
+    const id = shownOperation(operation);
     if (out.isJson) await out.json({ id });
     else await out.line(id);
   }

@@ -2,6 +2,7 @@
 
 import { endedOperationId } from "../history/index.ts";
 import type { Span } from "../lib/api/change-query.ts";
+import { shownOperation } from "../lib/api/stamp.ts";
 
 export interface Writes {
   /** The ID of the operation. It is undefined for etcd, and for a single transaction that needs no operation. */
@@ -24,7 +25,7 @@ export function withRevision(spans: readonly Span[], revision: number): Span[] {
 export function undoIdOf(writes: Writes | undefined): string | undefined {
   if (writes === undefined) return undefined;
   const { operation, revisions, isOpen } = writes;
-  if (operation !== undefined && isOpen) return operation;
+  if (operation !== undefined && isOpen) return shownOperation(operation);
   const last = revisions.at(-1);
   if (last === undefined) return undefined;
   if (operation !== undefined) return endedOperationId(operation, last.to);

@@ -1,6 +1,6 @@
 /** Decodes the write-ahead log of a data directory for `metastore wal dump`. */
 
-import { authorKinds, splitAuthor } from "../lib/api/stamp.ts";
+import { authorKinds, shownOperation, splitAuthor } from "../lib/api/stamp.ts";
 import { toUtf8 } from "../lib/bytes.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -159,7 +159,7 @@ function describeEntry(
     user: caller?.user || undefined,
     ...(origin?.author && splitAuthor(authorKinds[origin.authorKind - 1], toUtf8(origin.author))),
     ...(origin?.note && { note: toUtf8(origin.note) }),
-    ...(origin?.operation && { operation: origin.operation }),
+    ...(origin?.operation && { operation: shownOperation(origin.operation) }),
     request: specOf(command).describe(command),
   };
 }

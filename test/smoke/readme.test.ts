@@ -9,7 +9,7 @@ describe("The README", () => {
     this.timeout(120_000);
     const output = await runPage("README.md");
     for (const pattern of [
-      /^To undo this: metastore undo 3-\w{10}\+1$/m,
+      /^To undo this: metastore undo op3-\w{10}\+1$/m,
       /^demo\/color\tblue\ndemo\/size\tlarge$/m,
       /^n1 .* leader +ok /m,
       /demo\.snap/,

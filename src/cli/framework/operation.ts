@@ -2,7 +2,7 @@
 
 import type { Header, MetaStoreClient, Namespace } from "../../client/index.ts";
 import { isOperationOf, newOperationId } from "../../history/index.ts";
-import { splitOperation } from "../../lib/api/stamp.ts";
+import { shownOperation, splitOperation, storedOperation } from "../../lib/api/stamp.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 
@@ -22,12 +22,13 @@ export async function ifRecorded(
 }
 
 /**
- * Returns the value of METASTORE_OPERATION, or undefined if the variable is not set.
+ * Returns the value of METASTORE_OPERATION in the form that is sent, or undefined if the variable is not set.
  * @throws UsageError if the value is not an ID. An empty value is usually the result of a failed command substitution.
  */
 export function scriptOperation(): string | undefined {
   const value = process.env[operationVariable];
-  if (value === undefined || splitOperation(value).operation === value) return value;
+  if (value === undefined) return undefined;
+  if (splitOperation(value).operation === shownOperation(value)) return storedOperation(value);
   throw variableError(value === "" ? "is empty" : `is not the ID of an operation: ${JSON.stringify(value)}`);
 }
 
@@ -37,7 +38,9 @@ export async function assertOperationOf(store: Namespace, operation: string): Pr
   if (!timelineId)
     throw new UsageError(`${operationVariable} is set, but etcd records no operations`, "unset the variable");
   if (!isOperationOf(operation, timelineId))
-    throw variableError(`is mistyped, or is from another cluster or from before a restore: ${operation}`);
+    throw variableError(
+      `is mistyped, or is from another cluster or from before a restore: ${shownOperation(operation)}`,
+    );
 }
 
 /** Sends an empty transaction, which needs no permission for any key. */

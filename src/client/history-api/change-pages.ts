@@ -3,6 +3,7 @@
 import type { ChangePosition, ChangesRequest } from "../../codec/index.ts";
 import type { StoredChange } from "../../history/change-files/index.ts";
 import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
+import { storedOperation } from "../../lib/api/stamp.ts";
 import { type ByteString, OPEN_END } from "../../lib/bytes.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { closedError, inContext, isUnimplemented, MetaStoreError } from "../errors.ts";
@@ -103,7 +104,7 @@ function toRequest({ prefix }: Scope, query: ChangeQuery): Omit<ChangesRequest, 
     untilMs: query.untilMs ?? 0,
     authors: query.authors ?? [],
     note: query.note ?? "",
-    operation: query.operation ?? "",
+    operation: storedOperation(query.operation ?? ""),
     skipsRoutine: query.skipsRoutine ?? false,
     type: [undefined, "put", "delete"].indexOf(query.only),
     keysOnly: query.keysOnly ?? false,

@@ -1,7 +1,7 @@
 /** Groups the writes of a program into an operation, which the server records with each change. */
 
 import { newOperationId } from "../../history/index.ts";
-import { noOperationsText } from "../../lib/api/stamp.ts";
+import { noOperationsText, shownOperation } from "../../lib/api/stamp.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";
 import { toTxnRequest } from "../kv/txn.ts";
@@ -53,5 +53,5 @@ export async function startOperation(
   });
   const { parts, prefix } = scope;
   const callers = { caller: stamping(parts.caller), innerCaller: stamping(parts.innerCaller) };
-  return { id, scope: new Scope({ ...parts, ...callers }, prefix.bytes) };
+  return { id: shownOperation(id), scope: new Scope({ ...parts, ...callers }, prefix.bytes) };
 }

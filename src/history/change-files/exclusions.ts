@@ -1,6 +1,6 @@
 /** Applies the excluded prefixes to the changes of one file, and records which revisions and operations lose changes to them. */
 
-import { splitOperation } from "../../lib/api/stamp.ts";
+import { splitOperation, storedOperation } from "../../lib/api/stamp.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { ChangeRecord, Loss } from "./types.ts";
 
@@ -18,7 +18,9 @@ export class Exclusions {
   drops({ key, modRevision, stamp }: ChangeRecord): boolean {
     const prefix = this.#prefixes.find((each) => key.startsWith(each));
     if (prefix === undefined) return false;
-    const operation = (stamp?.operation && splitOperation(stamp.operation).operation) || "";
+    const operation = stamp?.operation
+      ? storedOperation(splitOperation(stamp.operation).operation ?? "")
+      : "";
     const last = this.#last.get(prefix);
     if (last?.operation === operation && modRevision <= last.to + 1) last.to = modRevision;
     else {

@@ -1,7 +1,7 @@
 /** Collects the short descriptions of a file or a block by which a query can rule it out without reading it. */
 
 import { ANY_UNDO } from "../../lib/api/change-query.ts";
-import { splitOperation } from "../../lib/api/stamp.ts";
+import { splitOperation, storedOperation } from "../../lib/api/stamp.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 
 /** Limits on a description. The summaries of all files are in memory. */
@@ -39,7 +39,7 @@ export class OperationOutline {
     if (this.#stored.size > ITEMS_MAX) return undefined;
     const parts = [...this.#stored].map((stored) => splitOperation(stored));
     return [
-      ...parts.flatMap(({ operation }) => operation ?? []),
+      ...parts.flatMap(({ operation }) => (operation ? storedOperation(operation) : [])),
       ...(parts.some(({ undoes }) => undoes) ? [ANY_UNDO] : []),
     ];
   }

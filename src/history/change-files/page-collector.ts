@@ -6,7 +6,7 @@
  */
 
 import { ANY_UNDO, type ChangeQuery, NO_OPERATION, originTestOf } from "../../lib/api/change-query.ts";
-import { authorKinds, splitOperation, toJsonStamp } from "../../lib/api/stamp.ts";
+import { authorKinds, splitOperation, storedOperation, toJsonStamp } from "../../lib/api/stamp.ts";
 import { type ByteString, EMPTY, toUtf8 } from "../../lib/bytes.ts";
 import { isUnchanged } from "../index.ts";
 import { isSameOrigin } from "./block.ts";
@@ -57,7 +57,8 @@ export class PageCollector {
 
   constructor(query: PageQuery) {
     this.#query = query;
-    this.#operation = splitOperation(query.operation).operation;
+    const { operation } = splitOperation(query.operation);
+    this.#operation = operation && storedOperation(operation);
     this.#hasKey = keyTestOf(query.ranges);
     this.#hasOrigin = storedOriginTestOf(query);
     this.#hasOperation = storedOriginTestOf({ ...query, authors: undefined, note: undefined });
@@ -111,7 +112,7 @@ export class PageCollector {
   }
 
   async #addLosses(reader: ChangeFileReader, span: Span): Promise<void> {
-    const selected = this.#query.operation;
+    const selected = this.#operation ?? this.#query.operation;
     if (!this.needsOtherKeys && reader.file.excluded.every((prefix) => this.excluded.has(prefix))) return;
     const losses = (await reader.losses()).filter(
       ({ from, to, operation }) =>

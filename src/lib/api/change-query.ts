@@ -1,7 +1,7 @@
 /** The query for past changes and its pages. Members, the recorder's reader, the client and the undo engine all use these types. */
 
 import type { ByteString } from "../text/byte-string.ts";
-import { type JsonStamp, notePattern, splitOperation } from "./stamp.ts";
+import { type JsonStamp, notePattern, shownOperation, splitOperation } from "./stamp.ts";
 
 /** The revisions from `from` to `to`, inclusive. */
 export interface Span {
@@ -48,7 +48,9 @@ export const ANY_UNDO = "undo";
 
 /** Returns whether a text is a valid {@link OriginFilter.operation}. */
 export function isOperationFilter(text: string): boolean {
-  return text === NO_OPERATION || text === ANY_UNDO || splitOperation(text).operation === text;
+  return (
+    text === NO_OPERATION || text === ANY_UNDO || splitOperation(text).operation === shownOperation(text)
+  );
 }
 
 /** Selects changes. A change must pass every filter that is set. etcd applies only the revisions, the ranges and `only`. */
@@ -99,9 +101,10 @@ export function originTestOf(
   const hasWords = isLoose ? looseNoteTestOf(note) : exactNoteTestOf(note);
   const names = new Set(authors.map(comparable));
   const isNamed = (name: string | undefined) => name !== undefined && names.has(comparable(name));
+  const wantedOperation = operation && shownOperation(operation);
   return (stamp) => {
     const isOtherOperation =
-      operation === ANY_UNDO ? !stamp.undoes : operation !== (stamp.operation ?? NO_OPERATION);
+      operation === ANY_UNDO ? !stamp.undoes : wantedOperation !== (stamp.operation ?? NO_OPERATION);
     if (operation && isOtherOperation) return false;
     if (note !== "" && !hasWords(stamp.note ?? "")) return false;
     if (authors.length === 0 || stamp.authorKind === undefined) return true;

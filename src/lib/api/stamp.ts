@@ -25,18 +25,31 @@ export const operationHeader = "metastore-operation";
 export const operationBytesMax = 200;
 
 /** The revision after which the operation began, and ten characters that make the ID unique. */
-const OPERATION = /^([1-9]\d{0,15}-[\da-z]{10})(?::([\da-z+.,;]+))?$/;
+const OPERATION = /^(?:op)?([1-9]\d{0,15}-[\da-z]{10})(?::([\da-z+.,;]+))?$/;
 
-/** Returns the parts of a value of {@link operationHeader}, or no fields if the value is empty or invalid. */
+/**
+ * Returns an operation as users see it, such as `op4711-k3j9x2ab7q`. Revision 4711 is someone else's change, so without the letters,
+ * a user who shortens the ID to its number would undo that one. Any other text is returned as it is.
+ */
+export function shownOperation(text: string): string {
+  return text.replace(/^(?=\d+-)/, "op");
+}
+
+/** Reverses {@link shownOperation}. This form is stored, sent and hashed, and releases up to 0.3 have printed it. */
+export function storedOperation(text: string): string {
+  return text.replace(/^op(?=\d+-)/, "");
+}
+
+/** Returns the parts of a value of {@link operationHeader}, with the ID as it is shown, or no fields if the value is empty or invalid. */
 export function splitOperation(value = ""): Pick<JsonStamp, "operation" | "undoes"> {
   const [, operation, undoes] = (value.length <= operationBytesMax && OPERATION.exec(value)) || [];
-  return { ...(operation && { operation }), ...(undoes && { undoes }) };
+  return { ...(operation && { operation: shownOperation(operation) }), ...(undoes && { undoes }) };
 }
 
 /** Returns the reason why a text is not a value of {@link operationHeader}, or undefined if it is one. An empty text means none. */
 export function operationProblemOf(value: string): string | undefined {
   if (value === "" || splitOperation(value).operation !== undefined) return undefined;
-  return 'the operation is not an ID such as 4711-k3j9x2ab7q; use one that "metastore operation" has printed';
+  return 'the operation is not an ID such as op4711-k3j9x2ab7q; use one that "metastore operation" has printed';
 }
 
 /** The headers from which a member takes the parts of a stamp. */

@@ -12,6 +12,7 @@ import {
   noteHeader,
   operationHeader,
   operationProblemOf,
+  storedOperation,
 } from "../../lib/api/stamp.ts";
 import { type ByteString, EMPTY, fromBytes } from "../../lib/bytes.ts";
 import { grpcCode, StatusError } from "../../lib/errors.ts";
@@ -84,7 +85,7 @@ export function operationOf({ metadata }: Pick<CallContext, "metadata">): ByteSt
   const header = metadata.get(operationHeader);
   if (header === undefined) return EMPTY;
   const problem = operationProblemOf(header);
-  if (problem === undefined) return header as ByteString;
+  if (problem === undefined) return storedOperation(header) as ByteString;
   throw new StatusError(grpcCode.invalidArgument, `invalid ${operationHeader}: ${problem}`);
 }
 

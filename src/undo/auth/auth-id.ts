@@ -4,11 +4,12 @@
  */
 
 import { hashOf, hashText } from "../../history/index.ts";
+import { storedOperation } from "../../lib/api/stamp.ts";
 
 const HASH_LENGTH = 6;
 
 export function authIdOf(revision: number, identity: string): string {
-  return `auth:${revision}.${hashText(hashOf(identity), HASH_LENGTH)}`;
+  return `auth:${revision}.${hashText(hashOf(storedOperation(identity)), HASH_LENGTH)}`;
 }
 
 /** Returns the revision in an ID, or undefined if the word is not one. A shortened ID counts, so that it is not taken for a prefix. */

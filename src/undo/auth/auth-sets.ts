@@ -8,7 +8,7 @@ import {
   namesIn,
 } from "../../history/index.ts";
 import type { AuthChangeOutline, AuthSetList } from "../../lib/api/auth-sets.ts";
-import type { JsonStamp } from "../../lib/api/stamp.ts";
+import { type JsonStamp, shownOperation } from "../../lib/api/stamp.ts";
 import { type ByteString, isEveryKey } from "../../lib/text/byte-string.ts";
 import { type ChangeSet, originOf } from "../change-sets/change-set.ts";
 import { type Filter, type Selection, testOf } from "../change-sets/selection.ts";
@@ -50,8 +50,9 @@ export function authSetsOf(changes: readonly AuthChange[]): AuthSet[] {
 
 /** Returns the sets of some operations, without the states of their users and roles. */
 export function authSetsOfOperations(history: AuthHistory, operations: readonly string[]): AuthSetList {
+  const ids = operations.map(shownOperation);
   const sets = authSetsOf(withoutRepeats(history).changes)
-    .filter(({ stamp }) => stamp.operation !== undefined && operations.includes(stamp.operation))
+    .filter(({ stamp }) => stamp.operation !== undefined && ids.includes(stamp.operation))
     .map(({ id, undone, changes }) => ({ id, undone, changes: changes.map(outlineOf) }));
   return { authEnabled: history.status.isEnabled, sets };
 }

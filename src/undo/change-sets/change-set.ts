@@ -16,7 +16,7 @@ import {
 } from "../../history/index.ts";
 import { holdsObject, locate, routineNameOf } from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
-import type { JsonStamp } from "../../lib/api/stamp.ts";
+import { type JsonStamp, storedOperation } from "../../lib/api/stamp.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { countText } from "../../lib/text/format.ts";
 
@@ -58,14 +58,15 @@ export interface ChangeSet extends Span {
 }
 
 /**
- * Returns a text that is equal for the stamps that can be in one set.
+ * Returns a text that is equal for the stamps that can be in one set. IDs and undos contain its hash, so it must never change.
  * @param isByNote - If true, the notes also divide an operation.
  */
 export function originOf(
   { authorKind, author, unverifiedName, note, operation }: JsonStamp,
   isByNote = false,
 ): string {
-  return JSON.stringify([authorKind, author, unverifiedName, operation, operation && !isByNote ? "" : note]);
+  const stored = operation && storedOperation(operation);
+  return JSON.stringify([authorKind, author, unverifiedName, stored, operation && !isByNote ? "" : note]);
 }
 
 /** Returns a change's share in the check value of its set. The shares are added, so their order does not matter. */

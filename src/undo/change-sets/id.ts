@@ -4,15 +4,17 @@
  * | Form | Changes |
  * |---|---|
  * | `4711`, `4711..4720`, `4711..` | All of these revisions |
- * | `4711-k3j9x2ab7q`, `4711-k3j9x2ab7q+139` | An operation, in the second form up to revision 4850 |
+ * | `op4711-k3j9x2ab7q`, `op4711-k3j9x2ab7q+139` | An operation, in the second form up to revision 4850 |
  * | `4711+139.k3j9x` | An entry of a list: the changes up to revision 4850 with the origin of revision 4711, and their check value |
  * | `4850.k3j9x@from=1` | An entry whose start the list has not read: the set that ends at revision 4850, from revision 1 at the earliest |
  *
+ * An ID starts with a number only if that revision is one of its own changes. The ID of an operation is also accepted without `op`.
  * The last three can end with the scope of their list, such as `@config/@exclude=config/tmp%2a`.
  */
 
 import type { KeyFilter } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
+import { shownOperation } from "../../lib/api/stamp.ts";
 import { assert } from "../../lib/assert.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { CHECK_LENGTH } from "./change-set.ts";
@@ -41,7 +43,7 @@ export type ChangeId = { readonly text: string } & (
 );
 
 const REVISIONS = /^([1-9]\d{0,15})(\.\.(\d{1,16})?)?$/;
-const OPERATION = /^(([1-9]\d{0,15})-[\da-z]{10})(?:\+(\d{1,16}))?(@.*)?$/;
+const OPERATION = /^(?:op)?(([1-9]\d{0,15})-[\da-z]{10})(?:\+(\d{1,16}))?(@.*)?$/;
 const PARTIAL_ENTRY = new RegExp(
   `^([1-9]\\d{0,15})\\.([\\da-z]{${CHECK_LENGTH}})@from=([1-9]\\d{0,15})(@.*)?$`,
 );
@@ -97,9 +99,9 @@ function parseId(text: string): ChangeId | undefined {
   if (operation !== undefined) {
     const to = count === undefined ? undefined : Number(start) + Number(count);
     return {
-      text,
+      text: shownOperation(text),
       kind: "operation",
-      operation,
+      operation: shownOperation(operation),
       from: Number(start) + 1,
       to,
       scope: parseScope(operationScope),

@@ -106,7 +106,7 @@ describe("CLI commands against a single server", function () {
     assert.deepEqual([stopped.exitCode, String(stopped.stdout)], [3, "OK\nOK\na b"]);
     assert.match(
       stopped.stderr,
-      /^Error: key "nokey" does not exist\nline 6 failed with exit code 3\nTo undo this: metastore undo .*\d+-\w{10}\+2\n$/,
+      /^Error: key "nokey" does not exist\nline 6 failed with exit code 3\nTo undo this: metastore undo .*op\d+-\w{10}\+2\n$/,
     );
     const whole = await run(["batch", "--keep-going"], lines.join("\n"));
     assert.deepEqual([whole.exitCode, String(whole.stdout)], [3, "OK\nOK\na by\n"]);

@@ -9,7 +9,7 @@ import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 
 const REQUEST_BYTES_MAX = 8_192;
 const longestNote = "é".repeat(limits.noteBytesMax / 2);
-const operation = "1-k3j9x2ab7q";
+const operation = "op1-k3j9x2ab7q";
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 const brief = (stamp: Stamp | undefined) => stamp && `${stamp.authorKind} ${stamp.author}: ${stamp.note}`;
 const local = (note: string): string => `address 127.0.0.1: ${note}`;

@@ -68,6 +68,25 @@ describe("Operations of the CLI", function () {
     assert.deepEqual(await operations(), [undefined, id, undefined, id, id, id, id, id]);
   });
 
+  it("prints no ID that starts with the number of an earlier change, and accepts it without its letters", async () => {
+    const id = (await run("operation")).stdout.trim();
+    assert.match(id, /^op\d/);
+    const withoutLetters = id.slice("op".length);
+    const { stderr } = await run("del k/ --prefix", { env: { METASTORE_OPERATION: withoutLetters } });
+    assert.ok(stderr.endsWith(`To undo the whole operation: metastore undo ${id}\n`), stderr);
+    const [listed] = JSON.parse((await run("log --json")).stdout).sets;
+    const read = async (path: string) => await (await fetch(`http://${endpoint}/v1/${path}`)).json();
+    const [served] = (await read("changes")).sets;
+    assert.deepEqual([listed.id, listed.operation], [`${id}+1`, id]);
+    assert.deepEqual([served.id, served.stamp.operation], [`${id}+1`, id]);
+    for (const each of [id, withoutLetters]) {
+      assert.equal((await read(`changes/keys?from=1&operation=${each}`)).changes.length, 2);
+      assert.equal((await client.previewUndo(each)).steps.length, 2);
+    }
+    await run(`undo ${withoutLetters}+1 --yes`);
+    assert.equal((await client.get("k/a"))?.string(), "old");
+  });
+
   it("writes nothing if METASTORE_OPERATION is empty, invalid or from another cluster, but still reads", async () => {
     for (const METASTORE_OPERATION of ["", "deploy", "1-k3j9x2ab7q"]) {
       const { stderr } = await run("put k/a 1", { code: 2, env: { METASTORE_OPERATION } });

@@ -2,6 +2,7 @@
 
 import type { Header } from "../../../client/index.ts";
 import { randomText } from "../../../history/index.ts";
+import { shownOperation } from "../../../lib/api/stamp.ts";
 import { commandText } from "../../../lib/text/command-text.ts";
 import { authIdOf } from "../../../undo/index.ts";
 import type { Connected } from "../connected.ts";
@@ -37,7 +38,7 @@ export class AuthOperation {
     if (hasJoinedBatch(this.#command)) {
       // The change has no revision. The undo of the batch's operation names the entry, as does that of a script's.
       reportWrites(this.#command, this.#out, { operation, revisions: [], keyCount: 0, isOpen: isRecorded });
-      if (isRecorded) this.#undoId = operation;
+      if (isRecorded) this.#undoId = shownOperation(operation);
       else leaveOutOfBatch("the changes to users and roles");
     } else if (isRecorded && operation === this.options.operation)
       this.#undoId = authIdOf(revision, operation);

@@ -1,6 +1,7 @@
 /** Prints the command that undoes what a command has written. The lines of a batch share one operation and one hint. */
 
 import type { Span } from "../../../lib/api/change-query.ts";
+import { shownOperation, storedOperation } from "../../../lib/api/stamp.ts";
 import { commandTextFor, type Invocation } from "../../../lib/text/command-text.ts";
 import { undoIdOf as idOf, type Writes, withRevision } from "../../../plan/index.ts";
 import { operationVariable } from "../operation.ts";
@@ -67,11 +68,14 @@ export function writesAt(operation: string | undefined, revision: number, keyCou
 /** Returns the ID to print for a command's writes. In the operation of a script or of a batch, that is the ID of the whole operation. */
 export function undoIdOf(writes: Writes | undefined): string | undefined {
   const id = idOf(writes);
-  return id !== undefined && isShared(writes?.operation) ? writes?.operation : id;
+  return id !== undefined && isShared(writes?.operation) ? shownOperation(writes.operation) : id;
 }
 
-function isShared(operation: string | undefined): boolean {
-  return operation !== undefined && [process.env[operationVariable], batch?.operation].includes(operation);
+function isShared(operation: string | undefined): operation is string {
+  const shared = [process.env[operationVariable], batch?.operation].map(
+    (each) => each && storedOperation(each),
+  );
+  return operation !== undefined && shared.includes(storedOperation(operation));
 }
 
 /** Prints the hint on stderr. JSON output has the revision or the ID in a field instead. */

@@ -100,7 +100,7 @@ describe("ChangeSetReader", () => {
     [
       "never folds an operation",
       ["0 ann s", ...repeated(20, 0, 60, "ci#1-aaaaaaaaaa s")],
-      ["1-aaaaaaaaaa+20 ci changed 1 key 20 times", "1 ann created 1 key"],
+      ["op1-aaaaaaaaaa+20 ci changed 1 key 20 times", "1 ann created 1 key"],
     ],
   ];
   for (const [behaviour, revisions, expected] of rows)
