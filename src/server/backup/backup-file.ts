@@ -15,6 +15,7 @@ import { isSnapshotBackup } from "../../migrations/backup/index.ts";
 import { isBolt, metaPageBytes } from "../backup-format/index.ts";
 import { blocksOf } from "../storage/index.ts";
 import { corruptBackupError } from "./chunk-source.ts";
+import { type Checksums, FileDigest } from "./file-digest.ts";
 
 /** Maximum percentage of a disk's free space that the copy of a piped backup uses. A member may share that disk. */
 const FREE_SPACE_PERCENT_MAX = 90;
@@ -26,18 +27,24 @@ export class BackupFile {
   readonly sizeBytes: number;
   readonly #file: Pick<FsFile, "read" | "close">;
   readonly #signal: AbortSignal | undefined;
+  readonly #digest: FileDigest;
 
-  /** Wraps an open file. Reads fail once `signal` is aborted. */
+  /**
+   * Wraps an open file. Reads fail once `signal` is aborted.
+   * @param digest - The digest that has followed the file while it was written.
+   */
   constructor(
     name: string,
     sizeBytes: number,
     file: Pick<FsFile, "read" | "close">,
     signal: AbortSignal | undefined,
+    digest = new FileDigest(),
   ) {
     this.name = name;
     this.sizeBytes = sizeBytes;
     this.#file = file;
     this.#signal = signal;
+    this.#digest = digest;
   }
 
   /**
@@ -87,9 +94,11 @@ export class BackupFile {
     let sizeBytes = 0;
     let start = Buffer.alloc(0);
     const cipher = newFileCipher();
+    const digest = new FileDigest();
     try {
       file = await fs.open(path, { access: "create" });
       await fs.unlink(path);
+      const copy = decrypting(file, cipher);
       // Some file systems report no size, or a size of 0.
       const freeBytes = (await fs.freeBytes(directory).catch(() => 0)) || Number.POSITIVE_INFINITY;
       for await (const block of blocks) {
@@ -104,8 +113,9 @@ export class BackupFile {
         }
         await writeFully(file, [cipher(block, sizeBytes)], sizeBytes);
         sizeBytes += block.length;
+        if (!isEncrypted) await digest.follow(copy, sizeBytes);
       }
-      return new BackupFile(name, sizeBytes, decrypting(file, cipher), signal);
+      return new BackupFile(name, sizeBytes, copy, signal, digest);
     } catch (error) {
       await file?.close();
       // The error of a server that sends the blocks has a code too, but not one of the operating system.
@@ -125,6 +135,11 @@ export class BackupFile {
     } catch (error) {
       throw cannotRead(this.name, error);
     }
+  }
+
+  /** Returns the checksums of the database, which is the first `databaseBytes` of the backup. */
+  checksums(databaseBytes: number): Promise<Checksums> {
+    return this.#digest.finish(this, databaseBytes);
   }
 
   /** Yields the bytes of the backup in order. */

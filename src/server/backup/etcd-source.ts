@@ -4,16 +4,16 @@
  */
 
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
-import { crc32 } from "../../lib/hash/crc32.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { upgradeOrigin } from "../../migrations/backup/index.ts";
 import { EtcdReader, type Origin } from "../backup-format/index.ts";
 import { type BackupMetadata, encodeStateChunk, type StateChunk } from "../state/index.ts";
-import { blocksOf, labelBytesOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
-import { createDigest, digestBytes } from "../util/sha256.ts";
+import { labelBytesOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
+import { digestBytes } from "../util/sha256.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { asCorruptBackupError, type BackupEnd, type ChunkSource, type SourceChunk } from "./chunk-source.ts";
 import { assertDigestsMatch, type BackupDigest } from "./digest-check.ts";
+import { BLOCK_BYTES, type Checksums, checksumAt } from "./file-digest.ts";
 
 const CHUNK_BYTES = 262_144;
 /**
@@ -36,7 +36,7 @@ export async function openEtcdSource(file: BackupFile, skipsHashCheck: boolean):
       `If it is the member/snap/db file of a stopped etcd, run ${commandText("snapshot restore")} or export with --skip-hash-check. Otherwise the file is truncated or corrupt: copy it again or use another backup.`,
     );
   }
-  const database = await HashedFile.of(file, databaseBytes);
+  const database = new HashedFile(file, databaseBytes, await file.checksums(databaseBytes));
   if (!skipsHashCheck) {
     const stated = Buffer.alloc(digestBytes);
     await file.read(stated, databaseBytes);
@@ -121,11 +121,8 @@ function chunkOf(state: StateChunk): SourceChunk {
   return { state, bytes: encodeStateChunk(state) };
 }
 
-/** Size of the blocks that have a checksum each. etcd's pages are a multiple of this size. */
-const BLOCK_BYTES = 4_096;
-
 /**
- * The database in a backup file, with its SHA-256. Holds 1 MiB of checksums per GiB of the database.
+ * The database in a backup file, with its SHA-256. Holds 2 MiB of checksums per GiB of the database.
  *
  * Detects whether a backup file changes between the pass that computes its SHA-256 and the pass that reads its
  * records. The second pass does not read in file order, so it verifies a checksum of each block instead.
@@ -135,25 +132,13 @@ class HashedFile {
   readonly sha256: Buffer;
   readonly #file: BackupFile;
   readonly #sizeBytes: number;
-  readonly #checksums: Uint32Array;
+  readonly #checksums: readonly number[];
 
-  private constructor(file: BackupFile, sizeBytes: number, sha256: Buffer, checksums: Uint32Array) {
+  constructor(file: BackupFile, sizeBytes: number, { sha256, blocks }: Checksums) {
     this.sha256 = sha256;
     this.#file = file;
     this.#sizeBytes = sizeBytes;
-    this.#checksums = checksums;
-  }
-
-  /** Reads and hashes the first `sizeBytes` of `file`. Errors from `file` propagate. */
-  static async of(file: BackupFile, sizeBytes: number): Promise<HashedFile> {
-    const digest = createDigest();
-    const checksums = new Uint32Array(Math.ceil(sizeBytes / BLOCK_BYTES));
-    let block = 0;
-    for await (const bytes of blocksOf(file, sizeBytes)) {
-      digest.update(bytes);
-      for (let at = 0; at < bytes.length; at += BLOCK_BYTES) checksums[block++] = checksumAt(bytes, at);
-    }
-    return new HashedFile(file, sizeBytes, Buffer.from(digest.finish()), checksums);
+    this.#checksums = blocks;
   }
 
   /**
@@ -181,8 +166,4 @@ class HashedFile {
     if (!isAligned) target.set(bytes.subarray(position - start, position - start + length));
     return length;
   }
-}
-
-function checksumAt(bytes: Uint8Array, at: number): number {
-  return crc32(bytes, 0, at, Math.min(bytes.length, at + BLOCK_BYTES));
 }

@@ -5,6 +5,7 @@ import { renameDurably, writeFully } from "../../lib/fs/file-operations.ts";
 import { errorCode, type Fs, type FsFile } from "../../lib/fs/fs.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
 import { BackupFile, type PipedBackup } from "./backup-file.ts";
+import { FileDigest } from "./file-digest.ts";
 import { type BackupReport, inspectBackup } from "./reader.ts";
 
 /**
@@ -43,8 +44,9 @@ export async function saveBackup(
   try {
     let report: BackupReport;
     try {
-      const sizeBytes = await write(file, path, blocks);
-      report = await inspectBackup(new BackupFile(path, sizeBytes, file, signal));
+      const digest = new FileDigest();
+      const sizeBytes = await write(file, path, blocks, digest);
+      report = await inspectBackup(new BackupFile(path, sizeBytes, file, signal, digest));
     } finally {
       await file.close();
     }
@@ -77,24 +79,46 @@ export async function saveValidated<Result>(
   }
 }
 
-/** Writes a stream of backup data to `file` and syncs it to disk. Returns the number of bytes written. */
-async function write(file: FsFile, path: string, blocks: AsyncIterable<Uint8Array>): Promise<number> {
+/**
+ * Writes a stream of backup data to `file` and syncs it to disk. Each batch is written, synced and hashed while the next one
+ * arrives. Returns the number of bytes written.
+ */
+async function write(
+  file: FsFile,
+  path: string,
+  blocks: AsyncIterable<Uint8Array>,
+  digest: FileDigest,
+): Promise<number> {
   let position = 0;
-  let batch: Uint8Array[] = [];
-  let batchBytes = 0;
-  const flush = async (): Promise<void> => {
+  const flush = async (batch: Uint8Array[], batchBytes: number): Promise<void> => {
     if (batchBytes > 0) await writeFully(file, batch, position);
     await file.sync();
     position += batchBytes;
-    batch = [];
-    batchBytes = 0;
+    await digest.follow(file, position);
   };
-  for await (const block of blocks) {
-    if (batchBytes + block.length > UNSYNCED_BYTES_MAX) await guardWrites(path, flush);
-    batch.push(block);
-    batchBytes += block.length;
+  let flushing = Promise.resolve();
+  let batch: Uint8Array[] = [];
+  let batchBytes = 0;
+  try {
+    for await (const block of blocks) {
+      if (batchBytes + block.length > UNSYNCED_BYTES_MAX) {
+        await flushing;
+        flushing = guardWrites(path, () => flush(batch, batchBytes));
+        // The error is thrown when the next batch waits for this one.
+        flushing.catch(() => undefined);
+        batch = [];
+        batchBytes = 0;
+      }
+      batch.push(block);
+      batchBytes += block.length;
+    }
+  } catch (error) {
+    // The caller closes the file.
+    await flushing.catch(() => undefined);
+    throw error;
   }
-  await guardWrites(path, flush);
+  await flushing;
+  await guardWrites(path, () => flush(batch, batchBytes));
   return position;
 }
 

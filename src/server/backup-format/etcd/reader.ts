@@ -254,7 +254,7 @@ function decodeRevision(key: Buffer): { modRevision: number; sub: number; isTomb
 
 function numberOf(bytes: Buffer, at: number): number {
   if (bytes.length < at + 8) throw new DecodeError("a 64-bit number is truncated");
-  const value = Number(bytes.readBigUInt64BE(at));
+  const value = bytes.readUInt32BE(at) * 2 ** 32 + bytes.readUInt32BE(at + 4);
   if (!Number.isSafeInteger(value))
     throw new DecodeError(`the 64-bit number ${value} in the backup is out of range: it must be below 2^53`);
   return value;

@@ -72,6 +72,52 @@ describe("Saving and inspecting a backup file", () => {
     assert.ok(Math.max(...unsynced) <= 1_048_576, `${Math.max(...unsynced)} bytes between two syncs`);
   });
 
+  describe("a backup of several MiB", () => {
+    let large: Buffer;
+    before(async () => {
+      const state = createState();
+      for (let i = 0; i < 5; i++) state.store.put(putRequest(`k${i}`, "v".repeat(900_000)));
+      large = await backupOf(state);
+    });
+
+    it("is read back for its checksum before the download ends", async () => {
+      const fs = await createFs();
+      let readBytes = 0;
+      const { open } = fs;
+      fs.open = async (name, options) => {
+        const file = await open.call(fs, name, options);
+        const { read } = file;
+        file.read = (target, position) => {
+          readBytes += target.length;
+          return read.call(file, target, position);
+        };
+        return file;
+      };
+      let readBytesAtEnd = 0;
+      async function* download() {
+        yield* blocksOf(large, 65_000);
+        readBytesAtEnd = readBytes;
+      }
+      assert.deepEqual(await saveBackup(fs, path, download()), await inspectBackup(fileOf(large)));
+      assert.ok(readBytesAtEnd > large.length / 2, `${readBytesAtEnd} of ${large.length} bytes`);
+    });
+
+    it("is rejected if one of its first bytes is wrong", async () => {
+      const corrupt = Buffer.from(large);
+      corrupt[100_000] ^= 1;
+      const fs = await createFs();
+      await assert.rejects(saveBackup(fs, path, blocksOf(corrupt, 65_000)), /SHA-256 does not match/);
+      assert.deepEqual(fs.contentOf(path), old);
+    });
+
+    it("reports a write that fails while the download continues", async () => {
+      const fs = await createFs({ failAt: { operation: 4, code: "ENOSPC" } });
+      await assert.rejects(saveBackup(fs, path, blocksOf(large, 65_000)), /cannot write .*ENOSPC/);
+      assert.deepEqual(await fs.readDirectory("/backups"), ["b.snap"]);
+      assert.deepEqual(fs.contentOf(path), old);
+    });
+  });
+
   it("keeps the existing file if the stream is corrupt, truncated or interrupted", async () => {
     const corrupt = Buffer.from(bytes);
     corrupt[bytes.length - 50] = corrupt[bytes.length - 50]! ^ 4;
