@@ -148,6 +148,8 @@ export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
 export { ClientStore, failureOf, pointOf } from "./undo-api/client-store.ts";
 export { UndoIncompleteError, UndoRejectedError } from "./undo-api/errors.ts";
 export type { OperationOptions } from "./undo-api/operation.ts";
+/** @internal */
+export { readKeys } from "./undo-api/plan-requests.ts";
 export type {
   AppliedUndoStep,
   UndoAction,

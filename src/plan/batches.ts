@@ -18,7 +18,7 @@ interface BatchLimits {
 /**
  * Calls `send` with consecutive batches of `items`, one at a time. A server does not publish its limits, so
  * batches start within the default limits, and are halved if the server rejects one as too large. The rejection
- * of a single item is thrown.
+ * of a single item is thrown. The items of the next batch are read while `send` waits for the server.
  *
  * @param areJoined - Returns whether two adjacent items belong in one batch. They are separated only if their run exceeds a batch.
  */
@@ -34,11 +34,24 @@ export async function inBatches<T>(
   const iterator = items[Symbol.iterator]();
   /** The items that have been read and not accepted by the server. Those of a rejected batch stay here. */
   const queue: T[] = [];
+  let readFailure: { readonly error: unknown } | undefined;
+  const readAhead = (): void => {
+    const { countMax, bytesMax } = batchLimits;
+    try {
+      fillQueue(queue, iterator, sizeBytesOf, { countMax: 2 * countMax, bytesMax: 2 * bytesMax });
+    } catch (error) {
+      // The batch in flight must end first, so that its outcome is known.
+      readFailure = { error };
+    }
+  };
   for (;;) {
+    if (readFailure) throw readFailure.error;
     fillQueue(queue, iterator, sizeBytesOf, batchLimits);
     if (queue.length === 0) return;
     const fitting = measureBatch(queue, sizeBytesOf, batchLimits);
     const count = countBeforeRun(queue, fitting.count, areJoined);
+    // A request leaves the process only in a later turn of the event loop. Reading before that would delay it.
+    const timer = setTimeout(readAhead, 0);
     try {
       await send(queue.slice(0, count));
       queue.splice(0, count);
@@ -49,6 +62,8 @@ export async function inBatches<T>(
         ...batchLimits,
         ...(kind === "tooMany" ? { countMax: fitting.count >> 1 } : { bytesMax: fitting.bytes >> 1 }),
       };
+    } finally {
+      clearTimeout(timer);
     }
   }
 }

@@ -92,6 +92,8 @@ export class Plan implements Iterable<NumberedStep> {
   };
   /** Number of steps. Keys that already have their wanted state are only counted. */
   length = 0;
+  /** The bytes that the largest write adds to a transaction. */
+  largestWriteBytes = 0;
   /** Set if a running kube-controller-manager could delete the restored objects again. */
   controllerManager: ControllerManagerNeed | undefined;
   /** True for an undo and a rollback, to which the policy for Kubernetes applies. */
@@ -154,7 +156,9 @@ export class Plan implements Iterable<NumberedStep> {
     const isObject = isWrite(step.action) && holdsObject(step.key, step.after);
     this.#writesObject ||= isObject;
     this.#createsObject ||= isObject && step.action === "create";
-    if (isWrite(step.action)) this.#writeBytes += sizeBytesOf(step);
+    const writeBytes = isWrite(step.action) ? sizeBytesOf(step) : 0;
+    this.#writeBytes += writeBytes;
+    this.largestWriteBytes = Math.max(this.largestWriteBytes, writeBytes);
   }
 
   /** Yields the puts and then the deletions, so that an interrupted move leaves two copies instead of none. */

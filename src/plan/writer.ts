@@ -319,6 +319,7 @@ class Writer {
 
   /** Sends the largest put with a condition that is never true, so that its size cannot stop the plan midway. */
   async #assertLargestFits(): Promise<void> {
+    if (this.#journal.plan.largestWriteBytes <= SMALL_STEP_BYTES) return;
     let largest: Step | undefined;
     for (const step of this.#journal.openSteps()) {
       if (sizeBytesOf(step) > (largest === undefined ? SMALL_STEP_BYTES : sizeBytesOf(largest)))

@@ -6,11 +6,10 @@ import {
   type KeyTarget,
   type KeyValue,
   type Namespace,
-  op,
   pointOf,
+  readKeys,
 } from "../../client/index.ts";
 import type { ClusterPoint } from "../../history/index.ts";
-import { toBytes } from "../../lib/bytes.ts";
 import { inBatches, type Keyed } from "../../plan/index.ts";
 
 /** Returns the cluster's ID, its timeline and its current revision. Read permission for `target` is sufficient. */
@@ -30,9 +29,8 @@ export async function readKeyValues(
 ): Promise<(KeyValue | undefined)[]> {
   const states: (KeyValue | undefined)[] = [];
   const read = async (batch: readonly Keyed[]): Promise<void> => {
-    const reads = batch.map(({ key }) => op.get(toBytes(key), { revision }));
-    const { responses } = await store.txn({ then: reads }, options);
-    for (const response of responses) states.push(response.type === "get" ? response.kvs[0] : undefined);
+    const keys = batch.map(({ key }) => key);
+    states.push(...(await readKeys(store.kv, keys, revision, options)));
   };
   await inBatches(failureOf, items, ({ key }) => key.length, read);
   return states;

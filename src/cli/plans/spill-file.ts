@@ -15,6 +15,9 @@ import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
  */
 const BLOCK_BYTES = 32_768;
 
+/** The smallest read from the file. Small values are mostly read in the order in which they were appended. */
+const READ_BYTES_MIN = 8_192;
+
 /** Size up to which a {@link SpillFile} stays in memory. */
 const MEMORY_BYTES = 8 * 1024 * 1024;
 
@@ -36,6 +39,8 @@ export class SpillFile implements Lists {
   #pending: Buffer[] = [];
   #writtenBytes = 0;
   #sizeBytes = 0;
+  /** The bytes around the latest small read. */
+  #window: { readonly offset: number; readonly bytes: Buffer } = { offset: 0, bytes: Buffer.alloc(0) };
 
   readonly #cipher: FileCipher | undefined;
 
@@ -74,17 +79,27 @@ export class SpillFile implements Lists {
   read([offset, length]: Extent): Buffer {
     if (this.#memory !== undefined) return this.#memory.subarray(offset, offset + length);
     if (offset + length > this.#writtenBytes) this.#flush();
-    const bytes = Buffer.allocUnsafe(length);
-    explained(() => {
-      if (readSync(this.#open(), bytes, 0, length, offset) < length) throw new Error("the file is truncated");
-    });
-    return this.#cipher?.(bytes, offset) ?? bytes;
+    if (length >= READ_BYTES_MIN) return this.#readFile(offset, length);
+    if (offset < this.#window.offset || offset + length > this.#window.offset + this.#window.bytes.length) {
+      const bytes = this.#readFile(offset, Math.min(READ_BYTES_MIN, this.#writtenBytes - offset));
+      this.#window = { offset, bytes };
+    }
+    const start = offset - this.#window.offset;
+    return this.#window.bytes.subarray(start, start + length);
   }
 
   close(): void {
     if (this.#descriptor !== undefined) closeSync(this.#descriptor);
     // An interrupted command may still be running, and must not use a number that now belongs to another file.
     this.#descriptor = -1;
+  }
+
+  #readFile(offset: number, length: number): Buffer {
+    const bytes = Buffer.allocUnsafe(length);
+    explained(() => {
+      if (readSync(this.#open(), bytes, 0, length, offset) < length) throw new Error("the file is truncated");
+    });
+    return this.#cipher?.(bytes, offset) ?? bytes;
   }
 
   #flush(): void {

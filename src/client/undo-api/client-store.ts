@@ -3,18 +3,17 @@
 import { type AuthRecords, toAuthHistory } from "../../codec/index.ts";
 import type { StoredChange } from "../../history/change-files/index.ts";
 import { toChanges, toVersion } from "../../history/change-files/to-change.ts";
-import {
-  type Change,
-  type ClusterPoint,
-  type Committed,
-  type ConditionalWrite,
-  type Failure,
-  type FailureKind,
-  type KeyCondition,
-  NO_LEASE,
-  type UndoStore,
-  type Version,
-  type WriteLabel,
+import type {
+  Change,
+  ClusterPoint,
+  Committed,
+  ConditionalWrite,
+  Failure,
+  FailureKind,
+  KeyCondition,
+  UndoStore,
+  Version,
+  WriteLabel,
 } from "../../history/index.ts";
 import type { AuthSetList } from "../../lib/api/auth-sets.ts";
 import type { ChangePage, ChangeQuery, Interval } from "../../lib/api/change-query.ts";
@@ -28,14 +27,13 @@ import { prefix } from "../kv/key.ts";
 import type { Header } from "../kv/key-value.ts";
 import type { KvClient } from "../kv/kv.ts";
 import type { TxnResult } from "../kv/results.ts";
-import { compare, op, type Txn } from "../kv/txn.ts";
 import type { LeaseClient } from "../lease/lease.ts";
-import type { CallOptions, WriteCallOptions } from "../options.ts";
+import type { CallOptions } from "../options.ts";
+import { foundIn, leaseIdOf, readKeys, toCompare, toRead, toWrite } from "./plan-requests.ts";
 
 /** @internal The calls of a namespace that the store makes. `Namespace` itself imports this module. */
 export interface StoreCalls {
   readonly kv: KvClient;
-  txn(txn: Txn, options: WriteCallOptions): Promise<TxnResult>;
   changePages(query: ChangeQuery, options: CallOptions): AsyncIterable<ChangePage<StoredChange>>;
   readableRanges(options: CallOptions): Promise<readonly Interval[]>;
   authRecords(options: CallOptions): Promise<AuthRecords>;
@@ -95,8 +93,7 @@ export class ClientStore implements UndoStore {
   }
 
   async get(keys: readonly ByteString[], revision = 0): Promise<(Version | undefined)[]> {
-    const reads = keys.map((key) => op.get(toBytes(key), { revision }));
-    return foundIn(await this.#keys.txn({ then: reads }, this.#options));
+    return (await readKeys(this.#keys.kv, keys, revision, this.#options)).map((kv) => toVersion(kv?.message));
   }
 
   async listKeys(start: ByteString): Promise<ByteString[]> {
@@ -128,21 +125,18 @@ export class ClientStore implements UndoStore {
     guard?: KeyCondition,
   ): Promise<Committed> {
     const conditions = guard ? [...writes, guard] : writes;
-    const txn = {
+    const request = {
       // Only a put attaches a lease, so this condition also excludes a lease that is newer than the plan.
-      if: conditions.map(({ key, modRevision }) => compare.revision(toBytes(key)).equals(modRevision)),
-      then: writes.map(({ key, modRevision, after, lease = NO_LEASE }) => {
-        const options = lease === "current" ? { keepLease: modRevision > 0 } : { lease: leaseIdOf(lease) };
-        return after === undefined ? op.delete(toBytes(key)) : op.put(toBytes(key), toBytes(after), options);
-      }),
-      else: conditions.map(({ key }) => op.get(toBytes(key), { keysOnly: true })),
+      compare: conditions.map(toCompare),
+      success: writes.map(toWrite),
+      failure: conditions.map(({ key }) => toRead(key, { keysOnly: true })),
     };
-    const sent = this.#keys.txn(txn, { ...this.#options, note, operation });
+    const sent = this.#keys.kv.commit(request, { ...this.#options, note, operation });
     this.onSend?.(writes, sent);
     const result = await sent;
     const foundRevisions = result.succeeded
       ? undefined
-      : foundIn(result).map((found) => found?.modRevision ?? 0);
+      : foundIn(result).map((found) => found?.revision ?? 0);
     return { point: pointOf(result.header), foundRevisions };
   }
 }
@@ -162,14 +156,4 @@ export function failureOf(error: unknown): Failure {
     kind: known ?? (isTemporary ? "temporary" : (failureKinds[code] ?? "other")),
     isUnknown: outcome === "unknown",
   };
-}
-
-function foundIn({ responses }: TxnResult): (Version | undefined)[] {
-  return responses.map((response) =>
-    toVersion(response.type === "get" ? response.kvs[0]?.message : undefined),
-  );
-}
-
-function leaseIdOf(hex: string): bigint {
-  return BigInt.asIntN(64, BigInt(`0x${hex}`));
 }

@@ -162,9 +162,9 @@ describe("Undo in the client", function () {
       );
       const plan = await app.previewUndo(deploy.id);
       const cancellation = new AbortController();
-      const send = app.txn.bind(app);
-      app.txn = async (txn, options) => {
-        app.txn = send;
+      const send = app.kv.commit.bind(app.kv);
+      app.kv.commit = async (txn, options) => {
+        app.kv.commit = send;
         const result = await send(txn, options);
         cancellation.abort();
         if (isResponseLost) throw new OutcomeUnknownError({ grpc: 1, message: "aborted", endpoint: "" });

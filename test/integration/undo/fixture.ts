@@ -35,11 +35,11 @@ export function loseNextResponse(
   client: MetaStoreClient,
   meanwhile: (commit: () => Promise<unknown>) => Promise<unknown>,
 ): void {
-  const send = client.txn.bind(client);
-  client.txn = async (txn, options) => {
+  const send = client.kv.commit.bind(client.kv);
+  client.kv.commit = async (txn, options) => {
     const note = options?.note;
     if (note === undefined) return send(txn, options);
-    client.txn = send;
+    client.kv.commit = send;
     // The caller's signal is left out, because it cannot stop a request that is already on its way.
     await meanwhile(() => send(txn, { note }));
     throw new OutcomeUnknownError({ grpc: 4, message: "timed out", endpoint: "" });
