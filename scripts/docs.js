@@ -6,7 +6,11 @@ const typedoc = "node_modules/typedoc/bin/typedoc";
 
 /** The arguments of the Node processes that generate each reference. */
 const references = {
-  api: [[typedoc], [typedoc, "--options", "typedoc.testing.json"], ["scripts/api-report.js"]],
+  api: [
+    [typedoc, "--options", "scripts/typedoc/client.json"],
+    [typedoc, "--options", "scripts/typedoc/testing.json"],
+    ["scripts/api-report.js"],
+  ],
   cli: [["scripts/prepare.js"], ["scripts/cli-reference.js"]],
   flags: [["scripts/flags-reference.ts"]],
   metrics: [["scripts/metrics-reference.ts"]],

@@ -138,8 +138,8 @@ describe("The client's documentation", function () {
   });
 
   for (const [reference, options] of [
-    ["docs/reference/client-api", "typedoc.json"],
-    ["docs/reference/testing-api", "typedoc.testing.json"],
+    ["docs/reference/client-api", "scripts/typedoc/client.json"],
+    ["docs/reference/testing-api", "scripts/typedoc/testing.json"],
   ] as const) {
     it(`has complete doc comments, which match ${reference}`, async () => {
       const out = join(folder, reference);

@@ -132,7 +132,7 @@ export function load(app) {
       const index = pages.findIndex(({ files }) => files.test(file));
       if (index < 0)
         app.logger.error(
-          `${declaration.name} of src/${file} has no page. Add one in scripts/client-reference.js.`,
+          `${declaration.name} of src/${file} has no page. Add one in scripts/typedoc/client-reference.js.`,
         );
       else move(declaration, modules[index]);
     }
