@@ -3,13 +3,13 @@
  *
  * `npm test -- [ci|nightly|weekly] [--only REGEX]` runs a tier of `tiers.ts`, or those of its steps whose names match, and `npm test -- release`
  * runs the gate. They print one line for each step, and end with the reasons for skips, the failures, and the line "N passed, N failed,
- * N skipped". `npm test -- SUITE [ARGUMENT...]` runs one suite of `suites.ts` with all its output. `--list` lists the suites, or the
- * steps of a tier.
+ * N skipped". `npm test -- SUITE [ARGUMENT...]` runs one suite of `suites.ts` with all its output, and
+ * `npm test -- FILE [ARGUMENT...]` runs a test file with Mocha. `--list` lists the suites, or the steps of a tier.
  */
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { delimiter, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { isBuildCurrent } from "../../../scripts/build-stamp.cjs";
 import { buildEtcd } from "../../compatibility/etcd-suites/programs.ts";
@@ -19,13 +19,14 @@ import { assertStillAt, checkoutOf, cleanCommitOf, SetupError } from "./gate.ts"
 import type { Counts } from "./output.ts";
 import { writeReport } from "./report.ts";
 import { hasFailed, type Result, runStages } from "./step.ts";
-import { type Suite, suites } from "./suites.ts";
+import { type Command, mocha, type Suite, suites, TEST_FILE } from "./suites.ts";
 import { minutesOf, type Step, stagesOf, type Tier, tiers } from "./tiers.ts";
 
 const EXIT_USAGE = 2;
 const USAGE = `Usage: npm test -- [ci|nightly|weekly] [--only REGEX] [--list]
        npm test -- release [--list]
-       npm test -- SUITE [ARGUMENT...]`;
+       npm test -- SUITE [ARGUMENT...]
+       npm test -- FILE [-f TITLE]`;
 
 function parseTierOptions(tier: Tier, args: string[]): { only: RegExp | undefined; isListed: boolean } {
   try {
@@ -137,16 +138,27 @@ async function runTier(tier: Tier, args: string[]): Promise<number> {
   return hasPassed ? 0 : 1;
 }
 
-/** Runs a suite on this process's terminal, and returns its exit code. */
-function runSuite({ command: [program, ...ownArgs] }: Suite, args: readonly string[]): Promise<number> {
+/** Runs a command on this process's terminal, and returns its exit code. */
+function runCommand([program, ...ownArgs]: Command, args: readonly string[]): Promise<number> {
   const child = spawn(program, [...ownArgs, ...args], { cwd: repositoryRoot, stdio: "inherit" });
   // This process outlives the suite, which may have servers to stop and file systems to unmount.
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => child.kill(signal));
-  return new Promise((resolve, reject) => {
+  return new Promise((settle, reject) => {
     child
       .once("error", reject)
-      .once("exit", (code, signal) => resolve(code ?? 128 + constants.signals[signal!]));
+      .once("exit", (code, signal) => settle(code ?? 128 + constants.signals[signal!]));
   });
+}
+
+/** Runs test files with Mocha. npm starts the runner in the repository's root, so a path is relative to npm's INIT_CWD. */
+function runFiles(args: readonly string[]): Promise<number> {
+  const mochaArgs = args.map((arg) => {
+    if (!TEST_FILE.test(arg)) return arg;
+    const path = resolve(process.env["INIT_CWD"] ?? ".", arg);
+    if (!existsSync(path)) throw new SetupError(`the test file ${path} does not exist`);
+    return path;
+  });
+  return runCommand(mocha("--fail-zero"), mochaArgs);
 }
 
 function printList(): void {
@@ -167,10 +179,11 @@ async function main(args: string[]): Promise<number> {
   }
   if (name === undefined || name.startsWith("-")) return runTier("default", args);
   if (tiers.includes(name as Tier)) return runTier(name as Tier, rest);
-  if (Object.hasOwn(suites, name)) return runSuite(suites[name as keyof typeof suites], rest);
+  if (Object.hasOwn(suites, name)) return runCommand(suites[name as keyof typeof suites].command, rest);
+  if (TEST_FILE.test(name)) return runFiles(args);
   const names = [...tiers, ...Object.keys(suites)].sort();
   throw new SetupError(
-    `unknown suite "${name}"\nChoose one of ${names.join(", ")}. npm test -- --list describes them.`,
+    `unknown suite "${name}"\nChoose one of ${names.join(", ")}, or pass a test file. npm test -- --list describes them.`,
   );
 }
 

@@ -20,8 +20,11 @@ export interface Suite {
   readonly expectedSkips?: RegExp;
 }
 
+/** Matches the path of a test file. */
+export const TEST_FILE = /\.test\.[cm]?[jt]sx?$/;
+
 export const testFiles = readdirSync(join(repositoryRoot, "test"), { recursive: true, encoding: "utf8" })
-  .filter((path) => /\.test\.[cm]?[jt]sx?$/.test(path) && !path.includes("node_modules"))
+  .filter((path) => TEST_FILE.test(path) && !path.includes("node_modules"))
   .map((path) => `test/${path.replaceAll("\\", "/")}`)
   .sort();
 

@@ -50,6 +50,31 @@ describe("npm test", () => {
     assert.match(stderr, /--no-such-option/);
   });
 
+  describe("with a test file", () => {
+    /** Runs the runner as npm does if it is called in `test/policy`. */
+    function npmTestInFolder(...args: string[]) {
+      const [program, ...rest] = node("test/support/runner/run.ts", ...args);
+      const env = { ...process.env, INIT_CWD: join(repositoryRoot, "test/policy") };
+      return spawnSync(program, rest, { cwd: repositoryRoot, encoding: "utf8", env });
+    }
+
+    it("runs that file, relative to the user's directory, and passes further arguments to Mocha", () => {
+      const { status, stdout } = npmTestInFolder("link-to-repository.test.ts", "-f", "points a link");
+      assert.equal(status, 0);
+      assert.match(stdout, /\b1 passing/);
+    });
+
+    it("fails if no test of the file matches -f", () => {
+      assert.equal(npmTestInFolder("link-to-repository.test.ts", "-f", "no such title").status, 1);
+    });
+
+    it("rejects a file that does not exist, also after one that does", () => {
+      const { status, stderr } = npmTestInFolder("link-to-repository.test.ts", "missing.test.ts");
+      assert.equal(status, 2);
+      assert.match(stderr, /^the test file .*missing\.test\.ts does not exist/);
+    });
+  });
+
   it("fails if --only matches no step", () => {
     const { status, stdout } = npmTest("--only", "no such step");
     assert.equal(status, 1);
