@@ -20,7 +20,7 @@ const sidebar = readFileSync(new URL("../pages/docs/index.md", import.meta.url),
 
 /** Whether the search finds a page. Pages for maintainers are left out, so that the guides rank first. */
 const isSearchable = (path) =>
-  !/^(src|test|bench|github|docs\/internals(?!\/(glossary|architecture)))\//.test(path) &&
+  !/^(src|test|bench|github|docs\/internals(?!\/architecture))\//.test(path) &&
   // The page of a source file has two extensions.
   !/\.\w+\.md$/.test(path);
 

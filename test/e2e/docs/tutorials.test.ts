@@ -17,6 +17,14 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /^demo\/color is green$/m,
     /^put demo\/color red$/m,
   ],
+  "docs/concepts/guarantees.md": [
+    /^demo\/db\/pool\t20\ndemo\/web\/pool\t8$/m,
+    /^exit code 6, and the rate is 0$/m,
+    /metastore undo auth:\S+$.*^exit code 6, because the role stays$/ms,
+    /^the size is small$/m,
+    /^20000 created/m,
+    /^exit code 6, because the object stays$/m,
+  ],
   "docs/guides/scripting.md": [
     /^blue$/m,
     /"code":"NOT_FOUND"/,
