@@ -19,7 +19,8 @@ export function linkToRepository(path, text, packedPaths, baseUrl) {
 export function installFromNpm(text) {
   return text
     .replace(/^<!-- clone -->$.*?^<!-- \/clone -->\n+/gms, "")
-    .replaceAll('"./$(npm pack --silent)"', "metastore-kv");
+    .replaceAll('"./$(npm pack --silent)"', "metastore-kv")
+    .replaceAll("git+https://git.example.com/metastore.git", "metastore-kv");
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
