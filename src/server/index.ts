@@ -22,6 +22,7 @@ export {
   membersToRestore,
   newerBackupWarning,
   newestBackup,
+  otherEngineWarning,
   type ReplayedState,
   type ReplayPoint,
   type ReplaySource,

@@ -63,7 +63,8 @@ export function serveInputOf(values: object, definitions: object) {
 }
 
 /** Prints that `--if-empty` has prevented a restore. */
-export async function printNotRestored(out: Output, dataDir: string): Promise<void> {
+export async function printNotRestored(out: Output, dataDir: string, warning?: string): Promise<void> {
+  if (warning !== undefined) out.notice(warning);
   if (out.isJson) await out.json({ dataDir, restored: false });
   else await out.line(`Nothing was restored, because ${dataDir} already contains a member`);
 }

@@ -134,7 +134,7 @@ The file appears only once it is complete, verified and synced to disk; an exist
     const { signal } = this.#abort;
     const destination = { fs: new NodeFs(), dataDir, input: serveInputOf(flags, restoredMemberFlags) };
     if (flags["if-empty"] && (await server.DataDir.holdsMember(destination.fs, dataDir)))
-      return await printNotRestored(out, dataDir);
+      return await printNotRestored(out, dataDir, await server.otherEngineWarning(destination));
     const { members } = await server.membersToRestore(destination);
     // Separate restores could reach different points, and their members would then not form one cluster.
     if (members.length > 1) {

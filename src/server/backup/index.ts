@@ -15,7 +15,13 @@ export {
   type ReplayTarget,
   replayArchive,
 } from "./replay/replay-archive.ts";
-export { membersToRestore, type RestoredMember, type RestoreOptions, restoreSnapshot } from "./restore.ts";
+export {
+  membersToRestore,
+  otherEngineWarning,
+  type RestoredMember,
+  type RestoreOptions,
+  restoreSnapshot,
+} from "./restore.ts";
 export { assertRestoredMembers } from "./restore-checks.ts";
 export { newestBackup, type RotationResult, saveAndRotate, uploadAndRotate } from "./rotation.ts";
 export { saveBackup, saveValidated } from "./save.ts";

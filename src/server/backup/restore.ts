@@ -169,6 +169,24 @@ export async function membersToRestore({ fs, dataDir, input }: RestoreDestinatio
   return named;
 }
 
+/**
+ * Returns a warning if the member in `dataDir` has another storage engine than a restore with these settings would give it.
+ * @throws StorageFailure if the member's metadata cannot be read.
+ */
+export async function otherEngineWarning({
+  fs,
+  dataDir,
+  input,
+}: RestoreDestination): Promise<string | undefined> {
+  const found = (await DataDir.describe(fs, dataDir))?.engine;
+  const wanted = new FlagValues(input).get(flags.engine);
+  if (found === undefined || found === wanted) return undefined;
+  return (
+    `${dataDir} was created with --storage ${found}, but this restore is for --storage ${wanted}. A member with --storage ${wanted} ` +
+    `does not start on it. To change the engine, move the directory aside and restore again. To keep it, pass --storage ${found}.`
+  );
+}
+
 function quotaWarnings(
   storeBytes: number,
   engine: EngineKind,
