@@ -1,8 +1,5 @@
 /** Implements `metastore export`, which writes the keys under a prefix to stdout, a file or a directory. */
 
-import { rmSync } from "node:fs";
-import { open, realpath, rename, stat } from "node:fs/promises";
-import { dirname } from "node:path";
 import { Flags } from "@oclif/core";
 import { resolveCluster } from "../cli/framework/contexts/selection.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "../cli/framework/flags.ts";
@@ -16,7 +13,10 @@ import {
   pointFlags,
   prefixArg,
 } from "../cli/framework/index.ts";
+import { patternFlags } from "../cli/framework/input/keys.ts";
 import { escapeControls, quotedKey } from "../cli/framework/output/escape.ts";
+import type { KeyMessage } from "../cli/framework/output/key-json.ts";
+import { listText, type Pages } from "../cli/framework/output/list-text.ts";
 import type { Output } from "../cli/framework/output/output.ts";
 import { withProgress } from "../cli/framework/terminal/progress.ts";
 import { isCompacted, PastStore, readKeys, reportLateTimes } from "../cli/past/index.ts";
@@ -26,19 +26,21 @@ import {
   BackupKeys,
   type BackupRecord,
   directoryTraits,
-  type ExportedKey,
+  type ExportFilter,
   type ExportPoint,
   formatOfFile,
   loadFormat,
   namespacedPoint,
+  replaceFile,
   type TextFormat,
   textFormats,
   writeDirectory,
 } from "../cli/transfer/index.ts";
+import { KeyRange } from "../client/index.ts";
+import { type KeySet, keySetOf } from "../history/index.ts";
+import { fromBytes, toBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
-import { NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
-import { secretBytes } from "../lib/secure-random.ts";
 import { commandText } from "../lib/text/command-text.ts";
 import type { TimelineRecord } from "../lib/timeline.ts";
 
@@ -47,7 +49,9 @@ export default class Export extends ConnectedCommand {
   static override description =
     `The default format, jsonl, has one record per key and can represent any bytes. json and yaml map each key to its value. env, properties and --dir name each key by its part after the prefix. The export fails if its format cannot represent a key or value. An env file means the same to a shell and to Node, so it cannot hold a carriage return, or an apostrophe together with text that is special in double quotes.
 
-All formats record the cluster, its timeline and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
+All formats record the cluster, its timeline and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one. An export also records --match and --exclude, so that its import does not prune the keys that they leave out.
+
+With --plain, the output has only keys and values, so equal data gives equal bytes. Keys with a lease are left out. In the env format, the keys are named and checked as by run, so db/host becomes DB_HOST.
 
 With --rev or --at, a compacted state is read from the change log, or on etcd from a recorder's directory. A still older one is read from the archive of the context, and is imported like a backup. With --archive, no server is contacted. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force.
 
@@ -55,7 +59,8 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/ > config.jsonl",
     "<%= config.bin %> <%= command.id %> config/ --file config.yaml",
-    "<%= config.bin %> <%= command.id %> config/app/ --format env",
+    "<%= config.bin %> <%= command.id %> config/app/ --plain --file app.env",
+    "<%= config.bin %> <%= command.id %> config/ --exclude '*/password' --file config.yaml",
     "<%= config.bin %> <%= command.id %> config/ --dir config",
     "<%= config.bin %> <%= command.id %> config/ --at 20m --file before.jsonl",
     "<%= config.bin %> <%= command.id %> config/ --at 60d --archive s3://bucket/prod --identity key.txt",
@@ -71,7 +76,8 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     })(),
     file: Flags.string({
       char: "f",
-      description: "Write to this file, with mode 0600, instead of stdout.",
+      description:
+        "Write to this file instead of stdout. A new file has mode 0600. An existing one is replaced atomically, keeps its owner, group and mode, and is not touched if its bytes would not change.",
       helpValue: "<file>",
     }),
     dir: Flags.string({
@@ -80,6 +86,11 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
       helpValue: "<directory>",
       exclusive: ["file", "format"],
     }),
+    plain: Flags.boolean({
+      description:
+        "Write only keys and values, for programs to read. An import cannot tell what has changed since.",
+    }),
+    ...patternFlags,
     ...pointFlags("Export the keys as they were"),
     changes: { ...changesFlag, exclusive: ["snapshot", "archive"] },
     snapshot: Flags.string({
@@ -117,8 +128,12 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     const isStdout = file === undefined && flags.dir === undefined;
     this.exitsOnBrokenPipe = isStdout;
     const prefix = args.prefix ?? Buffer.alloc(0);
-    const format = formatFor(flags, file);
-    const traits = flags.dir === undefined ? await loadFormat(format) : directoryTraits;
+    const formatName = formatFor(flags, file);
+    const format = await loadFormat(formatName);
+    const plainLayout = flags.plain ? format.plainLayout(fromBytes(prefix)) : undefined;
+    const keepsLeased = !flags.plain && (flags.dir === undefined ? format : directoryTraits).recordsLeases;
+    const filter = filterOf(prefix, flags);
+    const selected = keySetOf({ ...filter, prefixes: prefix.length > 0 ? [fromBytes(prefix)] : [] });
     const { snapshot } = flags;
     if (
       (snapshot ?? flags.archive) === undefined &&
@@ -130,61 +145,73 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
         "--identity requires --snapshot, --archive, --rev or --at",
         "specify the backup or the past state to read",
       );
-    const pages =
+    const source =
       snapshot === undefined
-        ? await this.#readServer(flags, prefix, out)
+        ? await this.#readServer(flags, prefix, selected, out)
         : await this.#readBackup(snapshot, flags, prefix, out);
-    const point = { clusterId: 0n, revision: 0 };
+    const point = { ...source.point, filter };
     let count = 0;
     let leased = 0;
     await withProgress(out, "exporting", async (progress) => {
-      async function* kvs() {
-        for await (const page of pages) {
-          const { clusterId, timelineId, revision } = page;
-          Object.assign(point, { clusterId, timelineId, revision });
-          progress.total = page.count;
-          const kept = page.kvs.filter((kv) => traits.recordsLeases || kv.lease === 0n);
+      progress.total = source.count;
+      async function* pages(): AsyncGenerator<readonly KeyMessage[]> {
+        for await (const page of source.pages) {
+          const wanted = filter === undefined ? page : page.filter(({ key }) => selected.has(key));
+          const kept = keepsLeased ? wanted : wanted.filter(({ lease }) => lease === 0n);
           count += kept.length;
-          leased += page.kvs.length - kept.length;
-          yield* kept;
-          if (!(isStdout && out.isTerminal)) progress.advance(page.kvs.length);
+          leased += wanted.length - kept.length;
+          yield kept;
+          if (!(isStdout && out.isTerminal)) progress.advance(page.length);
         }
       }
-      if (flags.dir !== undefined) return writeDirectory(flags.dir, prefix, kvs(), point);
-      const source = { kvs: kvs(), prefix, point, format };
-      return file === undefined ? exportToStdout(out, source) : exportToFile(file, source);
+      if (flags.dir !== undefined)
+        return writeDirectory(flags.dir, prefix, asBuffers(pages()), flags.plain ? undefined : point);
+      const layout =
+        plainLayout ?? format.layout({ prefix: fromBytes(prefix), point, isIncomplete: () => false });
+      const chunks = listText(pages(), layout);
+      return file === undefined ? exportToStdout(out, chunks, formatName) : replaceFile(file, chunks);
     });
-    if (count === 0) throw nothingToExport(prefix, leased, snapshot);
+    if (count === 0) throw nothingToExport(prefix, filter, leased, snapshot);
     if (leased > 0) out.notice(`Left out ${countText(leased, "key")} with a lease; ${LEASE_HINT}.`);
     if (out.isJson && !isStdout)
       await out.json({ revision: point.revision, count, ...(leased > 0 && { leased }) });
     out.remark(`exported ${countText(count, "key")} · rev ${point.revision}`);
   }
 
-  async #readServer(flags: SourceFlags, prefix: Buffer, out: Output): Promise<AsyncIterable<Page> | Page[]> {
+  async #readServer(
+    flags: SourceFlags,
+    prefix: Buffer,
+    selected: KeySet,
+    out: Output,
+  ): Promise<ExportSource> {
     const { archive: location, namespace = "" } = await resolveCluster(flags, process.env);
-    const readArchive = async (timelines?: readonly TimelineRecord[]): Promise<Page[]> => {
+    const readArchive = async (timelines?: readonly TimelineRecord[]): Promise<ExportSource> => {
       const { readArchivedKeys } = await import("../cli/transfer/archived-keys.ts");
       const options = { location: location!, namespace, prefix, point: flags, timelines, out };
       const { revision, kvs } = await readArchivedKeys(options);
-      return [{ clusterId: BACKUP_ID, revision, count: kvs.length, kvs }];
+      return { point: { clusterId: BACKUP_ID, revision }, count: kvs.length, pages: [kvs.map(messageOf)] };
     };
     if (flags.archive !== undefined) return await readArchive();
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
-    const { client, library } = connected;
+    const { client } = connected;
     // The present needs no recorder, whose directory this user may not be able to read.
     const store = await PastStore.open(flags.rev || flags.at ? connected : { client });
     await reportLateTimes(out, store, flags.at);
-    const keys = await readKeys(store, library.prefix(prefix), flags).catch((error) => {
+    // A user who may read only what the patterns select must not be asked for more.
+    const [first, ...others] = selected.ranges.map(({ key, rangeEnd }) => new KeyRange(key, rangeEnd));
+    const keys = await readKeys(store, first!, flags).catch((error) => {
       if (location === undefined || !isCompacted(error)) throw error;
     });
     if (keys === undefined) return await readArchive(await client.maintenance.timelines());
     const { revision, count, origin, pages } = keys;
     const point = namespacedPoint({ ...origin, revision }, namespaceOf(connected));
-    async function* exported(): AsyncGenerator<Page> {
-      for await (const kvs of pages) yield { ...point, count, kvs };
+    async function* exported(): AsyncGenerator<KeyMessage[]> {
+      for await (const kvs of pages) yield kvs.map(messageOf);
+      for (const range of others)
+        for await (const kvs of (await readKeys(store, range, { rev: revision })).pages)
+          yield kvs.map(messageOf);
     }
-    return exported();
+    return { point, count: others.length === 0 ? count : undefined, pages: exported() };
   }
 
   /** Reads and verifies the whole backup before it returns, so that a damaged one causes no output. */
@@ -193,7 +220,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     flags: SourceFlags,
     prefix: Buffer,
     out: Output,
-  ): Promise<Iterable<Page>> {
+  ): Promise<ExportSource> {
     if (flags.at !== undefined) {
       throw new UsageError(
         "--at cannot be used with --snapshot",
@@ -215,10 +242,8 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     }).finally(() => backup.close());
     const revision = flags.rev || report.revision;
     assertContains(report, revision);
-    function* pages(): Generator<Page> {
-      for (const kv of keys) yield { clusterId: BACKUP_ID, revision, count: undefined, kvs: [kv] };
-    }
-    return pages();
+    const pages = Iterator.from(keys).map((kv) => [kv]);
+    return { point: { clusterId: BACKUP_ID, revision }, count: undefined, pages };
   }
 
   protected override async dispose(): Promise<void> {
@@ -235,11 +260,30 @@ interface SourceFlags extends ConnectionFlagValues {
   readonly "skip-hash-check": boolean;
 }
 
-/** Consecutive keys of an export. */
-interface Page extends ExportPoint {
+/** The keys that an export reads, in ascending order. */
+interface ExportSource {
+  readonly point: ExportPoint;
   /** Number of keys in all pages, if it is known. */
   readonly count: number | undefined;
-  readonly kvs: readonly ExportedKey[];
+  readonly pages: Pages<KeyMessage>;
+}
+
+const messageOf = ({ message }: { readonly message: KeyMessage }): KeyMessage => message;
+
+async function* asBuffers(pages: Pages<KeyMessage>): AsyncGenerator<{ key: Buffer; value: Buffer }> {
+  for await (const page of pages)
+    for (const { key, value } of page) yield { key: toBytes(key), value: toBytes(value) };
+}
+
+function filterOf(
+  prefix: Buffer,
+  {
+    match = [],
+    exclude = [],
+  }: { readonly match?: Buffer[] | undefined; readonly exclude?: Buffer[] | undefined },
+): ExportFilter | undefined {
+  if (match.length === 0 && exclude.length === 0) return undefined;
+  return { prefix: fromBytes(prefix), match: match.map(fromBytes), exclude: exclude.map(fromBytes) };
 }
 
 function assertContains(backup: { revision: number; compactRevision: number }, revision: number): void {
@@ -252,7 +296,7 @@ function assertContains(backup: { revision: number; compactRevision: number }, r
     : new CommandError("OUT_OF_RANGE", exitCode.runtime, message, hint);
 }
 
-const LEASE_HINT = "only --format jsonl records leases";
+const LEASE_HINT = "only --format jsonl records leases, and not with --plain";
 
 /** Chooses the format. It ignores the environment, which must not take the keys with a lease out of a pipeline. */
 function formatFor(
@@ -264,20 +308,24 @@ function formatFor(
   return flags.format ?? implied ?? "jsonl";
 }
 
-function nothingToExport(prefix: Buffer, leased: number, snapshot: string | undefined): CommandError {
-  const scope = prefix.length > 0 ? ` with the prefix ${quotedKey(prefix)}` : "";
+function nothingToExport(
+  prefix: Buffer,
+  filter: ExportFilter | undefined,
+  leased: number,
+  snapshot: string | undefined,
+): CommandError {
+  const withPrefix = prefix.length > 0 ? ` with the prefix ${quotedKey(prefix)}` : "";
+  const scope = filter === undefined ? withPrefix : `${withPrefix} that the patterns select`;
+  const listHint = `list the keys with "${snapshot === undefined ? commandText("ls") : commandText("snapshot ls", "FILE")}"`;
   const [problem, hint] =
     leased > 0
       ? [`every key${scope} has a lease`, LEASE_HINT]
       : [
           `there is no key${scope}`,
-          `list the keys with "${snapshot === undefined ? commandText("ls") : commandText("snapshot ls", "FILE")}"`,
+          filter ? `a pattern must match the whole key, including its prefix; ${listHint}` : listHint,
         ];
   return new CommandError("NOT_FOUND", exitCode.notFound, `nothing was exported: ${problem}`, hint);
 }
-
-/** The output is written in chunks of about this many characters. */
-const CHUNK_LENGTH = 65_536;
 
 /**
  * Returns the line that `export` appends to its output when it fails. The line is a syntax error, so the output cannot be
@@ -287,66 +335,16 @@ function failureLine(format: TextFormat): string {
   return `\n"the export failed, and this output is incomplete${format === "properties" ? " \\u" : ""}\n`;
 }
 
-/** The keys to export and how to write them. */
-interface ExportSource {
-  readonly kvs: AsyncIterable<ExportedKey>;
-  readonly prefix: Buffer;
-  /** Where the keys are read. It is valid once `kvs` has yielded a key. */
-  readonly point: ExportPoint;
-  readonly format: TextFormat;
-}
-
 /** Writes the export to stdout. If the export fails and stdout is not a terminal, appends {@link failureLine}. */
-export async function exportToStdout(out: Output, source: ExportSource): Promise<void> {
+export async function exportToStdout(
+  out: Output,
+  chunks: AsyncIterable<string>,
+  format: TextFormat,
+): Promise<void> {
   try {
-    for await (const chunk of chunksOf(source))
-      await out.bytes(out.isTerminal ? escapeControls(chunk) : chunk);
+    for await (const chunk of chunks) await out.bytes(out.isTerminal ? escapeControls(chunk) : chunk);
   } catch (error) {
-    await out.bytes(out.isTerminal ? "\n" : failureLine(source.format));
+    await out.bytes(out.isTerminal ? "\n" : failureLine(format));
     throw error;
   }
-}
-
-/** Writes the export to a private temporary file, which replaces `path` once it is complete and on disk, unless it is empty. */
-export async function exportToFile(path: string, source: ExportSource): Promise<void> {
-  const target = await realpath(path).catch(() => path);
-  if ((await stat(target).catch(() => undefined))?.isFile() === false) {
-    throw new UsageError(`${path} is not a regular file`, "omit --file to write to stdout, or use --dir");
-  }
-  const partial = `${target}.${secretBytes(4).toString("hex")}.partial`;
-  const file = await open(partial, "wx", 0o600);
-  // A signal ends the process without waiting for this function.
-  const remove = (): void => rmSync(partial, { force: true });
-  process.prependOnceListener("exit", remove);
-  try {
-    for await (const chunk of chunksOf(source)) await file.writeFile(chunk);
-    if ((await file.stat()).size === 0) return;
-    await file.sync();
-    await file.close();
-    await rename(partial, target);
-    await new NodeFs(process.platform, false).syncDirectory(dirname(target));
-  } finally {
-    process.off("exit", remove);
-    await file.close();
-    remove();
-  }
-}
-
-/**
- * Yields the text of an export in chunks. Each key is formatted only after the next one has been read,
- * because a format may write the last key differently. Without keys, there is no text.
- */
-async function* chunksOf({ kvs, prefix, point, format: name }: ExportSource): AsyncGenerator<string> {
-  const format = await loadFormat(name);
-  let chunk = "";
-  let held: ExportedKey | undefined;
-  for await (const kv of kvs) {
-    if (held === undefined) chunk = format.opening(point);
-    else chunk += format.write(held, { prefix, point, isLast: false }) + format.separator;
-    held = kv;
-    if (chunk.length < CHUNK_LENGTH) continue;
-    yield chunk;
-    chunk = "";
-  }
-  if (held !== undefined) yield chunk + format.write(held, { prefix, point, isLast: true }) + format.closing;
 }

@@ -1,5 +1,6 @@
 /** Converts byte strings to and from text and buffers. What needs no `Buffer` is in `text/byte-string.ts`, which also runs in a browser. */
 
+import { isUtf8 } from "node:buffer";
 import type { ByteString } from "./text/byte-string.ts";
 
 export {
@@ -21,6 +22,19 @@ export function fromUtf8(text: string): ByteString {
 /** Decodes a byte string as UTF-8 text. Invalid sequences become U+FFFD. */
 export function toUtf8(bytes: ByteString): string {
   return Buffer.from(bytes, "latin1").toString("utf8");
+}
+
+const nonAscii = /[\x80-\xff]/;
+
+/** Decodes a byte string as UTF-8 text, or returns undefined if it is not valid UTF-8. */
+export function toUtf8IfValid(bytes: ByteString): string | undefined {
+  if (!nonAscii.test(bytes)) return bytes;
+  const buffer = toBytes(bytes);
+  return isUtf8(buffer) ? buffer.toString() : undefined;
+}
+
+export function toBase64(bytes: ByteString): string {
+  return btoa(bytes);
 }
 
 export function fromBytes(bytes: Uint8Array): ByteString {

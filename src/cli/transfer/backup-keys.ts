@@ -1,8 +1,8 @@
 /** Finds the keys that `export --snapshot` writes. It sorts on disk, so that they need not fit in memory. */
 
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
+import type { KeyMessage } from "../framework/output/key-json.ts";
 import { type Extent, SortedList, type SpillFile } from "../plans/index.ts";
-import type { ExportedKey } from "./formats/entry.ts";
 
 /** A version of a key in a backup. */
 export interface BackupRecord {
@@ -29,7 +29,7 @@ export interface BackupSelection {
 }
 
 /** Receives all records of a backup, oldest first, and then yields the selected keys in byte order. */
-export class BackupKeys implements Iterable<ExportedKey> {
+export class BackupKeys implements Iterable<KeyMessage> {
   readonly #spillFile: SpillFile;
   readonly #records: SortedList<SpilledRecord>;
   readonly #namespaceBytes: number;
@@ -58,7 +58,7 @@ export class BackupKeys implements Iterable<ExportedKey> {
     });
   }
 
-  *[Symbol.iterator](): Generator<ExportedKey> {
+  *[Symbol.iterator](): Generator<KeyMessage> {
     // The sort keeps the order of a key's versions, so the last one is the newest.
     let newest: SpilledRecord | undefined;
     for (const record of this.#records) {
@@ -68,12 +68,10 @@ export class BackupKeys implements Iterable<ExportedKey> {
     if (newest?.tombstone === false) yield this.#load(newest);
   }
 
-  #load(record: SpilledRecord): ExportedKey {
+  #load(record: SpilledRecord): KeyMessage {
     return {
       ...record,
-      revision: record.modRevision,
-      key: toBytes(record.key),
-      value: this.#spillFile.read(record.value),
+      value: fromBytes(this.#spillFile.read(record.value)),
       lease: BigInt(record.lease),
     };
   }

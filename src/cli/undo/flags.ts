@@ -2,7 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import { changesFlag } from "../framework/flags.ts";
-import { impliedPrefixFlag, keyFlag } from "../framework/input/keys.ts";
+import { impliedPrefixFlag, patternFlags } from "../framework/input/keys.ts";
 import { timeFlag, timeHelp, untilFlag } from "../framework/input/points.ts";
 
 const repeated = { multiple: true, multipleNonGreedy: true } as const;
@@ -30,17 +30,7 @@ export const selectionFlags = {
     description: "Select the changes whose note contains these whole words.",
     helpValue: "<text>",
   }),
-  match: keyFlag({
-    ...repeated,
-    description:
-      "Select the keys that match this pattern, in which * stands for any text and \\x2a for a star. Can be repeated.",
-    helpValue: "<pattern>",
-  }),
-  exclude: keyFlag({
-    ...repeated,
-    description: "Leave out the keys that match this pattern. Can be repeated.",
-    helpValue: "<pattern>",
-  }),
+  ...patternFlags,
   auth: Flags.boolean({
     description:
       "Select only changes to users and roles. Their names are user/NAME and role/NAME. Needs the root role.",

@@ -171,7 +171,7 @@ describe("metastore import (loads keys from a file)", function () {
   /** Returns the records of an export. Without `hasVersions`, they record as little as a YAML export does. */
   async function exported(hasVersions: boolean, { client } = store) {
     const { header, kvs } = await client.kv.range(library.allKeys);
-    const sourceOf = (kv: library.KeyValue) => toSourceToken(header, hasVersions ? kv : undefined);
+    const sourceOf = (kv: library.KeyValue) => toSourceToken(header, hasVersions ? kv.message : undefined);
     return kvs.map((kv) => ({ key: kv.keyString(), value: kv.string(), source: sourceOf(kv) }));
   }
 
@@ -201,7 +201,7 @@ describe("metastore import (loads keys from a file)", function () {
     const { header } = await store.client.kv.range("p/a");
     const recreated = { ...header, timelineId: "0000000000000001" };
     for (const source of [
-      toSourceToken(recreated, { key: Buffer.from("p/a"), revision }),
+      toSourceToken(recreated, { key: "p/a", modRevision: revision }),
       toSourceToken(recreated),
       toSourceToken({ ...header, revision: revision + 1 }),
     ]) {
@@ -233,7 +233,7 @@ describe("metastore import (loads keys from a file)", function () {
     await store.client.delete("p/deleted");
     const { header } = await store.client.kv.range("p/a");
     const records = ["p/deleted", "p/unheard-of"].map((key) => {
-      const kv = { key: Buffer.from(key), revision: 2 };
+      const kv = { key, modRevision: 2 };
       return { key, value: "v", source: toSourceToken({ ...header, timelineId: "0000000000000001" }, kv) };
     });
     assert.deepEqual(await apply(await plan(records)), ["conflict p/deleted", "create p/unheard-of"]);

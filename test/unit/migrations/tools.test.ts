@@ -31,10 +31,10 @@ describe("The source token of an export", () => {
   });
 
   it("is rejected with its format if it has a later number", () => {
-    const body = "q__k_k_k";
+    const body = "v__k_k_k";
     const digits = (crc32(Buffer.from(body)) >>> 8).toString(16);
     const checksum = digits.replace(/./g, (digit) => "jkqvwxyzJKQVWXYZ"[Number.parseInt(digit, 16)]!);
-    assert.throws(() => fromSourceToken(`${body}_${checksum}`), /has token format 2/);
+    assert.throws(() => fromSourceToken(`${body}_${checksum}`), /has token format 3/);
   });
 });
 

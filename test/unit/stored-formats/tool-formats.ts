@@ -167,7 +167,25 @@ async function recorderFiles(path: string): Promise<unknown> {
 
 function sourceTokens(): string[] {
   const source = { clusterId: 0xc1n, timelineId: sampleTimeline.id, revision: 9 };
-  return [toSourceToken(source), toSourceToken(source, { key: Buffer.from("key"), revision: 8 })];
+  return [toSourceToken(source), toSourceToken(source, { key: fromUtf8("key"), modRevision: 8 })];
+}
+
+function tokensWithOmissions(): string[] {
+  const filter = { prefix: fromUtf8("a/"), match: [fromUtf8("a/é*")], exclude: [fromUtf8("*/secret")] };
+  const source = { clusterId: 0xc1n, revision: 9, filter };
+  return [
+    toSourceToken({ ...source, isIncomplete: true }),
+    toSourceToken(source, { key: fromUtf8("key"), modRevision: 8 }),
+  ];
+}
+
+function jsonOpening(): string {
+  const context = {
+    prefix: fromUtf8(""),
+    point: { clusterId: 0xc1n, revision: 9 },
+    isIncomplete: () => false,
+  };
+  return jsonObject.layout(context).opening;
 }
 
 function backupNames(): string[] {
@@ -184,7 +202,7 @@ export const toolFormats: Record<string, StoredFormat> = {
   plan: { number: PLAN_FORMAT, samples: { file: planFile } },
   "export-token": {
     number: TOKEN_FORMAT,
-    samples: { tokens: sourceTokens, json: () => jsonObject.opening({ clusterId: 0xc1n, revision: 9 }) },
+    samples: { tokens: sourceTokens, json: jsonOpening, omissions: tokensWithOmissions },
   },
   contexts: { number: CONFIG_FORMAT, samples: { file: configFile } },
   certificates: { number: CERTIFICATES_FORMAT, samples: { files: certificateFiles } },

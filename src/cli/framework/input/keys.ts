@@ -39,6 +39,17 @@ export const keyArg = keyArgument({
 /** Defines a flag whose value is a key. */
 export const keyFlag = Flags.custom<Buffer>({ helpValue: "<key>", parse: parseKeyInput });
 
+const patternFlag = (description: string) =>
+  keyFlag({ description, helpValue: "<pattern>", multiple: true, multipleNonGreedy: true });
+
+/** The flags that select keys by their names. `keySetOf` applies them. */
+export const patternFlags = {
+  match: patternFlag(
+    "Select the keys that match this pattern, in which * stands for any text and \\x2a for a star. Can be repeated.",
+  ),
+  exclude: patternFlag("Leave out the keys that match this pattern. Can be repeated."),
+};
+
 /**
  * Defines `--prefix P`, for a command without a PREFIX argument. Name the flag `prefix`. `BaseCommand.parse`
  * then also accepts `P --prefix`.

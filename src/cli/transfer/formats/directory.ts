@@ -44,13 +44,13 @@ const FILES_PER_BATCH = 256;
 /**
  * Writes the keys, which must be in order, into a new or empty directory. A marker file exists until the last
  * key is written, so that an import rejects the result of a failed export. Nothing is created before the first
- * key has been read, which also makes `point` valid.
+ * key has been read. Without `point`, the directory gets no source token.
  */
 export async function writeDirectory(
   root: string,
   prefix: Buffer,
   kvs: AsyncIterable<ExportedKey>,
-  point: ExportPoint,
+  point: ExportPoint | undefined,
 ): Promise<void> {
   assertWholeLevels(prefix);
   let created: readonly string[] | undefined;
@@ -82,7 +82,7 @@ export async function writeDirectory(
   if (created !== undefined) fs.unlinkSync(join(root, INCOMPLETE));
 }
 
-function startDirectory(root: string, point: ExportPoint): void {
+function startDirectory(root: string, point: ExportPoint | undefined): void {
   fs.mkdirSync(root, { recursive: true, mode: 0o700 });
   // In an empty directory, no symbolic link can redirect a write, and no stale file can pass for a key.
   if (fs.readdirSync(root).some((name) => !systemName.test(name))) {
@@ -91,7 +91,7 @@ function startDirectory(root: string, point: ExportPoint): void {
   const write = (name: string, text: string) =>
     fs.writeFileSync(join(root, name), `${text}\n`, { flag: "wx" });
   write(INCOMPLETE, "The export into this directory has not finished.");
-  write(SOURCE, toSourceToken(point));
+  if (point !== undefined) write(SOURCE, toSourceToken(point));
 }
 
 /**

@@ -1,11 +1,13 @@
 /** What all formats of `export` and `import` share: the entry, the interface of a format, and errors. */
 
-import { isUtf8 } from "node:buffer";
 import type { KeyValue } from "../../../client/index.ts";
+import { type ByteString, toBytes, toUtf8IfValid } from "../../../lib/bytes.ts";
 import { DocumentError } from "../../../lib/documents/document-error.ts";
 import { limits } from "../../../lib/limits.ts";
 import { CommandError, exitCode } from "../../framework/errors/exit-codes.ts";
 import { quotedKey } from "../../framework/output/escape.ts";
+import type { KeyMessage } from "../../framework/output/key-json.ts";
+import type { ListLayout } from "../../framework/output/list-text.ts";
 import { inputError, type Origin } from "../../plans/index.ts";
 import { type ExportPoint, fromSourceToken, isTokenLike, type Source, toSourceToken } from "./source.ts";
 
@@ -22,11 +24,8 @@ export interface Entry extends Source {
   readonly origin: Origin;
 }
 
-/** A key in an export. */
-export type ExportedKey = Pick<
-  KeyValue,
-  "key" | "value" | "createRevision" | "revision" | "version" | "lease"
->;
+/** A key in the export to a directory. */
+export type ExportedKey = Pick<KeyValue, "key" | "value">;
 
 /** Receives the keys and values that a parser reads from the input of `import`. */
 export interface EntrySink {
@@ -58,16 +57,22 @@ export interface FormatTraits {
   readonly recordsLeases: boolean;
 }
 
-/** A text format. An export is `opening`, the entries joined by `separator`, and `closing`. */
+/** How an export is written. `item` throws a CommandError if the format cannot represent the key or its value. */
+export type ExportLayout = ListLayout<KeyMessage>;
+
+/** What an export records besides its keys. */
+export interface ExportContext {
+  readonly prefix: ByteString;
+  readonly point: ExportPoint;
+  /** Returns true if a selected key was left out. That is known once all keys have been read. */
+  isIncomplete(): boolean;
+}
+
+/** A text format. */
 export interface Format extends FormatTraits {
-  opening(point: ExportPoint): string;
-  readonly separator: string;
-  readonly closing: string;
-  /**
-   * Returns the text that `export` writes for one key and its value.
-   * @throws CommandError if the format cannot represent the key or its value.
-   */
-  write(kv: ExportedKey, context: { prefix: Buffer; point: ExportPoint; isLast: boolean }): string;
+  layout(context: ExportContext): ExportLayout;
+  /** Returns the layout of `export --plain`, which has only keys and values. */
+  plainLayout(prefix: ByteString): ExportLayout;
   /**
    * Parses the input of `import`, and adds each key and its value to `sink`.
    * @throws UsageError if the input is invalid.
@@ -80,14 +85,24 @@ export interface Format extends FormatTraits {
  * a truncated file, which could otherwise still be valid.
  */
 const OPENING_COMMENT = '# MetaStore export. It is incomplete without the line "End of export".';
-export const CLOSING_COMMENT = "# End of export";
+const CLOSING_COMMENT = "# End of export";
 
 /** The start of the comment that holds the source token of a YAML, env or properties export. */
 const SOURCE_COMMENT = "# MetaStore source: ";
 
-/** Returns the comment lines at the start of a YAML, env or properties export. */
-export function openingComments(point: ExportPoint): string {
-  return `${OPENING_COMMENT}\n${SOURCE_COMMENT}${toSourceToken(point)}\n`;
+/** Returns a layout in which `item` returns whole lines. */
+export function linesLayout(item: ExportLayout["item"]): ExportLayout {
+  return { opening: "", separator: "", item, closing: () => "" };
+}
+
+/** Returns the layout of a YAML, env or properties export, in which comments surround the lines that `item` returns. */
+export function commentedLayout(context: ExportContext, item: ExportLayout["item"]): ExportLayout {
+  return {
+    opening: `${OPENING_COMMENT}\n${SOURCE_COMMENT}${toSourceToken(context.point)}\n`,
+    separator: "",
+    item,
+    closing: () => (context.isIncomplete() ? "" : `${CLOSING_COMMENT}\n`),
+  };
 }
 
 /**
@@ -151,17 +166,20 @@ export function readSource(token: unknown, origin: Origin, key?: Buffer): Source
   );
 }
 
-export function unrepresentable(key: Buffer, reason: string): CommandError {
-  const hint = "use --format jsonl, which can represent every key and value";
-  return new CommandError("FORMAT", exitCode.runtime, `cannot export key ${quotedKey(key)}: ${reason}`, hint);
+export function unrepresentable(
+  key: Buffer | ByteString,
+  reason: string,
+  hint = "use --format jsonl, which can represent every key and value",
+): CommandError {
+  const name = quotedKey(typeof key === "string" ? toBytes(key) : key);
+  return new CommandError("FORMAT", exitCode.runtime, `cannot export key ${name}: ${reason}`, hint);
 }
 
-/**
- * Returns a key as text, for use as a field name in a JSON or YAML export. Throws if it is not valid UTF-8.
- */
-export function keyText(key: Buffer): string {
-  if (!isUtf8(key)) throw unrepresentable(key, "the key is not valid UTF-8");
-  return key.toString();
+/** Returns a key, or the part of it after a prefix, as text. Throws if it is not valid UTF-8. */
+export function nameOf(key: ByteString, prefixLength = 0): string {
+  const name = toUtf8IfValid(key.slice(prefixLength) as ByteString);
+  if (name === undefined) throw unrepresentable(key, "the key is not valid UTF-8");
+  return name;
 }
 
 /**

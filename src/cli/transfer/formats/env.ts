@@ -1,18 +1,21 @@
 /**
  * The env format. `export` writes `NAME=value` lines that a POSIX shell and Node's `--env-file` read alike. A name is a key without the prefix.
+ * With `--plain`, it is the name that `run` gives the key.
  *
  * `import` reads a value as Node's `util.parseEnv` does, and rejects one that other common parsers read differently. It does
  * not call that function, which skips invalid lines, cuts a value short at an inner quote, and differs between releases of Node.
  */
 
-import { isUtf8 } from "node:buffer";
+import { type ByteString, toBytes, toUtf8IfValid } from "../../../lib/bytes.ts";
+import { assertEndsWithSlash, KeyVariables } from "../../framework/key-variables.ts";
+import type { KeyMessage } from "../../framework/output/key-json.ts";
 import { inputError } from "../../plans/index.ts";
 import {
   assertEntrySize,
-  CLOSING_COMMENT,
+  commentedLayout,
   type Format,
   forEachLine,
-  openingComments,
+  linesLayout,
   SourceComments,
   unrepresentable,
 } from "./entry.ts";
@@ -25,21 +28,26 @@ const ESCAPED_QUOTE = "'\\''";
 
 const quotingHint = `put the exact value in single quotes, and write each single quote in it as ${ESCAPED_QUOTE}`;
 
+/** Matches the variables that bash or dash compute themselves, so that an assignment fails or has no effect. */
+const shellVariable =
+  /^(BASH(OPTS|PID|_(ALIASES|ARGC|ARGV0?|CMDS|LINENO|SOURCE|SUBSHELL|VERSINFO))|COMP_WORDBREAKS|DIRSTACK|EPOCH(REALTIME|SECONDS)|E?UID|FUNCNAME|GROUPS|HISTCMD|LINENO|OPTIND|PIPESTATUS|PPID|S?RANDOM|SECONDS|SHELLOPTS|SHLVL)$/;
+
 export const envFile: Format = {
-  opening: openingComments,
-  separator: "\n",
-  closing: `\n${CLOSING_COMMENT}\n`,
   recordsLeases: false,
-  write({ key, value }, { prefix }) {
-    const name = key.toString("latin1", prefix.length);
-    if (!/^[A-Za-z_]\w*$/.test(name)) {
-      throw unrepresentable(
-        key,
-        "the key, without its prefix, is not a valid environment variable name (letters, digits and underscores, not starting with a digit)",
-      );
-    }
-    if (!isUtf8(value) || value.includes(0)) throw unrepresentable(key, "the value is binary");
-    return `${name}=${quoted(key, value.toString())}`;
+  layout: (context) => commentedLayout(context, (kv) => assignmentLine(kv, context.prefix)),
+  plainLayout(prefix) {
+    assertEndsWithSlash(toBytes(prefix));
+    const variables = new KeyVariables(toBytes(prefix));
+    return linesLayout((kv) => {
+      const { name, value } = variables.add(toBytes(kv.key), toBytes(kv.value));
+      if (shellVariable.test(name))
+        throw unrepresentable(
+          kv.key,
+          `a shell sets ${name} itself`,
+          "rename the key, or leave it out with --exclude",
+        );
+      return `${name}=${quoted(kv.key, value)}\n`;
+    });
   },
   async read(chunks, sink) {
     let open: { name: string; line: number; value: QuotedValue } | undefined;
@@ -85,11 +93,25 @@ export const envFile: Format = {
   },
 };
 
+function assignmentLine({ key, value }: KeyMessage, prefix: ByteString): string {
+  const name = key.slice(prefix.length);
+  if (!/^[A-Za-z_]\w*$/.test(name)) {
+    throw unrepresentable(
+      key,
+      "the key, without its prefix, is not a valid environment variable name (letters, digits and underscores, not starting with a digit)",
+      "add --plain, which turns db/host into DB_HOST; for an export that import can read back, use --format jsonl",
+    );
+  }
+  const text = toUtf8IfValid(value);
+  if (text === undefined || text.includes("\0")) throw unrepresentable(key, "the value is binary");
+  return `${name}=${quoted(key, text)}\n`;
+}
+
 /**
  * Quotes a value so that a shell, Node and `import` all read it unchanged. A plain word gets no quotes, because Docker and
  * kubectl would keep them.
  */
-function quoted(key: Buffer, value: string): string {
+function quoted(key: ByteString, value: string): string {
   if (/^[\w@%+:,./-]*$/.test(value)) return value;
   if (value.includes("\r"))
     throw unrepresentable(key, "the value has a carriage return, which Node removes from an env file");

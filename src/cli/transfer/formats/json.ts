@@ -4,20 +4,22 @@ import { readJson, readJsonRecord } from "../../../lib/documents/json-reader.ts"
 import type { Field, Tree } from "../../../lib/documents/tree.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { hexId } from "../../../lib/text/format.ts";
-import { escapeJsonControls } from "../../framework/output/escape.ts";
-import { type JsonRecord, toPutRecord } from "../../framework/output/json-records.ts";
+import type { JsonRecord } from "../../framework/output/json-records.ts";
+import { jsonField, jsonString, putFields } from "../../framework/output/key-json.ts";
 import { inputError } from "../../plans/index.ts";
 import {
   assertEntrySize,
   base64Bytes,
   type Entry,
   type EntrySink,
+  type ExportLayout,
   type Format,
   forEachLine,
-  keyText,
+  linesLayout,
   parsingAs,
   readSource,
   textBytes,
+  unrepresentable,
 } from "./entry.ts";
 import {
   consulReader,
@@ -28,23 +30,27 @@ import {
   isStrippedEtcdRecord,
 } from "./foreign.ts";
 import { splitJson } from "./json-splitter.ts";
-import { isTokenLike, toSourceToken } from "./source.ts";
-import { addField, SOURCE_FIELD, toMappedValue } from "./tree.ts";
+import { type ExportPoint, isTokenLike, toSourceToken } from "./source.ts";
+import { addField, SOURCE_FIELD } from "./tree.ts";
+
+/** An export is safe to show on a terminal later. */
+const style = { escapesControls: true };
 
 /**
  * The JSON Lines format of `export` and `import`: one key per line, as `get -o jsonl` prints it, and its
  * source token. Every line but the last has `"more": true`, so that `import` can detect a truncated file.
  */
 export const jsonLines: Format = {
-  opening: () => "",
-  separator: "\n",
-  closing: "\n",
   recordsLeases: true,
-  write(kv, { point, isLast }) {
-    const record = toPutRecord(kv, { revealsSecrets: true, hasMore: !isLast });
-    record["source"] = toSourceToken(point, kv);
-    return toJson(record);
-  },
+  layout: ({ point, isIncomplete }) =>
+    linesLayout((kv, isLast) => {
+      const more = isLast && !isIncomplete() ? "" : ',"more":true';
+      return `{${putFields(kv, style)}${more},"source":"${toSourceToken(point, kv)}"}\n`;
+    }),
+  plainLayout: () =>
+    linesLayout(
+      ({ key, value }) => `{${jsonField("key", key, style)},${jsonField("value", value, style)}}\n`,
+    ),
   read: readRecords,
 };
 
@@ -53,13 +59,31 @@ export const jsonLines: Format = {
  * nested objects, a range response with a `kvs` array, and Consul's export.
  */
 export const jsonObject: Format = {
-  opening: (point) => `{\n  "${SOURCE_FIELD}": "${toSourceToken(point)}",\n`,
-  separator: ",\n",
-  closing: "\n}\n",
   recordsLeases: false,
-  write: ({ key, value }) => `  ${toJson(keyText(key))}: ${toJson(toMappedValue(value))}`,
+  layout: ({ point, isIncomplete }) => ({
+    ...plainObject,
+    opening: `{\n${sourceField(point)},\n`,
+    // The first token has been written by then. Of two fields with one name, JSON parsers keep the last.
+    closing: () => (isIncomplete() ? `,\n${sourceField({ ...point, isIncomplete: true })}\n}\n` : "\n}\n"),
+  }),
+  plainLayout: () => plainObject,
   read: readDocument,
 };
+
+const plainObject: ExportLayout = {
+  opening: "{\n",
+  separator: ",\n",
+  item({ key, value }) {
+    const name = jsonString(key, style);
+    if (name === undefined) throw unrepresentable(key, "the key is not valid UTF-8");
+    return `  ${name}: ${jsonString(value, style) ?? `{${jsonField("value", value, style)}}`}`;
+  },
+  closing: () => "\n}\n",
+};
+
+function sourceField(point: ExportPoint): string {
+  return `  "${SOURCE_FIELD}": "${toSourceToken(point)}"`;
+}
 
 async function readRecords(chunks: AsyncIterable<string>, sink: EntrySink): Promise<void> {
   const records = recordReader(sink);
@@ -223,8 +247,4 @@ function parseRecord(text: string, line: number): JsonRecord {
 
 function isObject(value: unknown): value is JsonRecord {
   return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
-function toJson(value: unknown): string {
-  return escapeJsonControls(JSON.stringify(value));
 }

@@ -1,32 +1,26 @@
 /** The format of `java.util.Properties.load(Reader)`. A name is a key without the prefix. */
 
-import { isUtf8 } from "node:buffer";
 import { escapeKey, escapeValue } from "properties-file/escape";
 import { Properties, type PropertiesNode } from "properties-file/parser";
+import { type ByteString, toUtf8IfValid } from "../../../lib/bytes.ts";
+import type { KeyMessage } from "../../framework/output/key-json.ts";
 import { inputError } from "../../plans/index.ts";
 import {
   assertEntrySize,
-  CLOSING_COMMENT,
+  commentedLayout,
   type Entry,
   type Format,
   forEachLine,
-  openingComments,
+  linesLayout,
+  nameOf,
   SourceComments,
   unrepresentable,
 } from "./entry.ts";
 
 export const propertiesFile: Format = {
-  opening: openingComments,
-  separator: "\n",
-  closing: `\n${CLOSING_COMMENT}\n`,
   recordsLeases: false,
-  write({ key, value }, { prefix }) {
-    const name = key.subarray(prefix.length);
-    if (!isUtf8(name)) throw unrepresentable(key, "the key is not valid UTF-8");
-    if (!isUtf8(value)) throw unrepresentable(key, "the value is binary");
-    // The output is ASCII, because Java reads a file as ISO 8859-1 or as UTF-8, depending on the method.
-    return `${escapeKey(name.toString(), true).replace(/^\{/, "\\{")}=${escapeValue(value.toString(), true)}`;
-  },
+  layout: (context) => commentedLayout(context, (kv) => propertyLine(kv, context.prefix)),
+  plainLayout: (prefix) => linesLayout((kv) => propertyLine(kv, prefix)),
   async read(chunks, sink) {
     const comments = new SourceComments(sink);
     // The last value of a name wins, so no entry is final before the end of the input.
@@ -57,6 +51,14 @@ export const propertiesFile: Format = {
     for (const entry of entries.values()) sink.add(entry);
   },
 };
+
+function propertyLine({ key, value }: KeyMessage, prefix: ByteString): string {
+  const name = nameOf(key, prefix.length);
+  const text = toUtf8IfValid(value);
+  if (text === undefined) throw unrepresentable(key, "the value is binary");
+  // The output is ASCII, because Java reads a file as ISO 8859-1 or as UTF-8, depending on the method.
+  return `${escapeKey(name, true).replace(/^\{/, "\\{")}=${escapeValue(text, true)}\n`;
+}
 
 function parse(text: string, line: number): PropertiesNode[] {
   try {

@@ -5,17 +5,34 @@
  * in rare letters, and ends with a checksum.
  */
 
+import { type ByteString, toBytes } from "../../../lib/bytes.ts";
 import { crc32 } from "../../../lib/hash/crc32.ts";
 import { LaterFormatError } from "../../../lib/later-format.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import type { TimelinePoint } from "../../../lib/timeline.ts";
 import { upgradeTokenFields } from "../../../migrations/tools/source-token.ts";
 
+/** The `--match` and `--exclude` of an export. A key that they leave out says nothing about the store by its absence. */
+export interface ExportFilter {
+  /** The prefix that was exported. The names in an env file, a properties file or a directory lack it. */
+  readonly prefix: ByteString;
+  /** Patterns for the whole keys in the exported store. */
+  readonly match: readonly ByteString[];
+  readonly exclude: readonly ByteString[];
+}
+
+/** Which keys of its prefix an export lacks. */
+interface Omissions {
+  readonly filter?: ExportFilter | undefined;
+  /** True if the value of a selected key could not be read. Only JSON needs this, because the other formats have their own marks. */
+  readonly isIncomplete?: boolean | undefined;
+}
+
 /** The point that an export reads. It is a result of {@link namespacedPoint}, or has the cluster ID {@link BACKUP_ID}. */
-export type ExportPoint = TimelinePoint;
+export type ExportPoint = TimelinePoint & Omissions;
 
 /** What an export saw. Each field is undefined if the input does not record it. */
-export interface Source {
+export interface Source extends Omissions {
   /** The cluster ID of the {@link ExportPoint}, as `hexId` formats it. */
   readonly clusterId?: string | undefined;
   readonly timelineId?: string | undefined;
@@ -81,8 +98,14 @@ const letterByDigitCode: string[] = [];
 for (const [digit, letter] of [...LETTERS].entries())
   letterByDigitCode[digit.toString(16).charCodeAt(0)] = letter;
 
-/** The number of the layout of a token. In every format, a token starts with it and two underscores, and ends with the checksum. */
-export const TOKEN_FORMAT = 1;
+/**
+ * The number of the latest layout of a token. In every format, a token starts with its number and two underscores, and ends with the checksum.
+ *
+ * Format 1 has the cluster, the timeline and the revision, and for one key also its revision and hash. Format 2 has the {@link Omissions}
+ * after the export's revision: a number of fields, and that many fields with the bytes of their JSON. An export without omissions
+ * has format 1, so that earlier releases reject only the exports that they would misread.
+ */
+export const TOKEN_FORMAT = 2;
 
 const FIELD = `[${LETTERS}]{1,16}`;
 /** The groups are the format, which the tokens of earlier releases lack, and the fields before the checksum. */
@@ -94,18 +117,32 @@ export function isTokenLike(value: unknown): boolean {
 }
 
 /** Returns the token of a whole export, or of one key if `kv` is given. */
-export function toSourceToken(point: ExportPoint, kv?: { key: Buffer; revision: number }): string {
+export function toSourceToken(point: ExportPoint, kv?: { key: ByteString; modRevision: number }): string {
   const start = tokenStarts.getOrInsertComputed(point, tokenStartOf);
-  const body = kv === undefined ? start : `${start}_${toLetters(kv.revision)}_${toLetters(crc32(kv.key))}`;
+  const body =
+    kv === undefined ? start : `${start}_${toLetters(kv.modRevision)}_${toLetters(crc32(toBytes(kv.key)))}`;
   return `${body}_${checksumOf(body)}`;
 }
 
 /** The part of a token that all keys of an export share. */
 const tokenStarts = new WeakMap<ExportPoint, string>();
 
-function tokenStartOf({ clusterId, timelineId, revision }: ExportPoint): string {
+function tokenStartOf({ clusterId, timelineId, revision, filter, isIncomplete }: ExportPoint): string {
   const numbers = [BigInt.asUintN(64, clusterId), BigInt(`0x${timelineId ?? 0}`), revision];
-  return `${toLetters(TOKEN_FORMAT)}__${numbers.map(toLetters).join("_")}`;
+  if (filter === undefined && !isIncomplete) return `${toLetters(1)}__${numbers.map(toLetters).join("_")}`;
+  const fields = toOmissionFields({ filter, isIncomplete });
+  return `${toLetters(TOKEN_FORMAT)}__${[...numbers, fields.length, ...fields].map(toLetters).join("_")}`;
+}
+
+/** Returns numbers of up to eight bytes each. JSON has no zero byte, so none of them loses a byte at its start. */
+function toOmissionFields(omissions: Omissions): bigint[] {
+  const digits = Buffer.from(JSON.stringify(omissions), "latin1").toString("hex");
+  return digits.match(/.{1,16}/g)!.map((field) => BigInt(`0x${field}`));
+}
+
+function fromOmissionFields(fields: readonly bigint[]): Omissions {
+  const digits = fields.map((field) => field.toString(16)).join("");
+  return JSON.parse(Buffer.from(digits, "hex").toString("latin1")) as Omissions;
 }
 
 /**
@@ -121,6 +158,7 @@ export function fromSourceToken(token: unknown, key?: Buffer): Source | undefine
   if (found > TOKEN_FORMAT)
     throw new LaterFormatError("the export", { kind: "token", found, known: TOKEN_FORMAT });
   const fields = body!.split("_").map(fromLetters);
+  const omissions = found === 2 ? fromOmissionFields(fields.splice(3, 1 + Number(fields[3])).slice(1)) : {};
   const [clusterId, timelineId, revision, modRevision, keyHash] =
     found === 0 ? upgradeTokenFields(fields) : fields;
   if (revision === undefined) return undefined;
@@ -130,6 +168,7 @@ export function fromSourceToken(token: unknown, key?: Buffer): Source | undefine
     timelineId: timelineId ? toTimelineId(timelineId) : undefined,
     exportRevision: Number(revision),
     modRevision: isSameKey ? Number(modRevision) : undefined,
+    ...omissions,
   };
 }
 

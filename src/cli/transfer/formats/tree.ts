@@ -1,6 +1,6 @@
 /** Converts the nested values of JSON and YAML to keys, and back. docs/reference/formats.md has the rules. */
 
-import { isUtf8 } from "node:buffer";
+import { type ByteString, toBase64, toUtf8IfValid } from "../../../lib/bytes.ts";
 import type { Field, Tree } from "../../../lib/documents/tree.ts";
 import { assertEntrySize, base64Bytes, type Entry, type EntrySink, readSource, textBytes } from "./entry.ts";
 import { fromSourceToken, type Source } from "./source.ts";
@@ -12,8 +12,8 @@ import { fromSourceToken, type Source } from "./source.ts";
 export const SOURCE_FIELD = "";
 
 /** Encodes a value for a JSON or YAML export: as a string, or as base64 in `{valueB64}` if it is not UTF-8. */
-export function toMappedValue(value: Buffer): string | { valueB64: string } {
-  return isUtf8(value) ? value.toString() : { valueB64: value.toString("base64") };
+export function toMappedValue(value: ByteString): string | { valueB64: string } {
+  return toUtf8IfValid(value) ?? { valueB64: toBase64(value) };
 }
 
 /** Adds a top-level field of a mapping to `sink`. `source` is from the comment of a YAML export. */
@@ -23,8 +23,10 @@ export function addField(sink: EntrySink, field: Field, source?: Source): void {
   // The user's filter may have changed the name or the token, so either one identifies the field.
   const isToken =
     name === SOURCE_FIELD ? text.includes("__") : !(source ?? sink.source) && fromSourceToken(text);
-  if (isToken) sink.source = readSource(text, line);
-  else for (const entry of entriesOf(field)) sink.add({ ...entry, ...source });
+  if (isToken) {
+    sink.source = readSource(text, line);
+    sink.isPartial ||= sink.source.isIncomplete === true;
+  } else for (const entry of entriesOf(field)) sink.add({ ...entry, ...source });
 }
 
 /** Yields an entry for each value in a field that is not a mapping. Its key is the path of names, joined with slashes. */

@@ -4,13 +4,14 @@ import { isAlias, isMap, isScalar, isSeq, type Pair, type ParsedNode, type Scala
 import type { Field, Tree } from "../../../lib/documents/tree.ts";
 import { isEmptyDocument, YamlReader, type YamlSection } from "../../../lib/documents/yaml-reader.ts";
 import { toYaml } from "../../../lib/text/yaml.ts";
+import type { KeyMessage } from "../../framework/output/key-json.ts";
 import { inputError } from "../../plans/index.ts";
 import {
-  CLOSING_COMMENT,
+  commentedLayout,
   type Format,
   forEachLine,
-  keyText,
-  openingComments,
+  linesLayout,
+  nameOf,
   parsingAs,
   readComment,
 } from "./entry.ts";
@@ -19,11 +20,12 @@ import { addField, toMappedValue } from "./tree.ts";
 import { YamlSplitter } from "./yaml-splitter.ts";
 
 export const yamlMapping: Format = {
-  opening: (point) => `---\n${openingComments(point)}`,
-  separator: "",
-  closing: `${CLOSING_COMMENT}\n`,
   recordsLeases: false,
-  write: ({ key, value }) => toYaml(new Map([[keyText(key), toMappedValue(value)]])),
+  layout(context) {
+    const layout = commentedLayout(context, pairText);
+    return { ...layout, opening: `---\n${layout.opening}` };
+  },
+  plainLayout: () => linesLayout(pairText),
   async read(chunks, sink) {
     let source: Source | undefined;
     const anchors = new Map<string, Tree>();
@@ -42,6 +44,10 @@ export const yamlMapping: Format = {
     splitter.end();
   },
 };
+
+function pairText({ key, value }: KeyMessage): string {
+  return toYaml(new Map([[nameOf(key), toMappedValue(value)]]));
+}
 
 /**
  * Returns the fields of a YAML mapping.

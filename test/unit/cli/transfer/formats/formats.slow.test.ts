@@ -14,17 +14,20 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { parseEnv } from "node:util";
 import * as fc from "fast-check";
+import { listText } from "../../../../../src/cli/framework/output/list-text.ts";
 import { Output } from "../../../../../src/cli/framework/output/output.ts";
 import type { Entry, EntrySink } from "../../../../../src/cli/transfer/formats/entry.ts";
 import {
+  loadFormat,
   readDirectory,
   readEntries,
+  replaceFile,
   type TextFormat,
   textFormats,
   writeDirectory,
 } from "../../../../../src/cli/transfer/index.ts";
 import { KeyValue } from "../../../../../src/client/index.ts";
-import { exportToFile, exportToStdout } from "../../../../../src/commands/export.ts";
+import { exportToStdout } from "../../../../../src/commands/export.ts";
 import type { ByteString } from "../../../../../src/lib/bytes.ts";
 
 /** Keys and values as Latin-1 text, so that any bytes can be written down. */
@@ -41,12 +44,20 @@ async function* kvsOf(pairs: Pairs, failure?: Error): AsyncGenerator<KeyValue> {
   if (failure) throw failure;
 }
 
+async function chunksOf(format: TextFormat, pairs: Pairs, failure?: Error): Promise<AsyncIterable<string>> {
+  async function* pages() {
+    for await (const { message } of kvsOf(pairs, failure)) yield [message];
+  }
+  const context = { prefix: "p/" as ByteString, point, isIncomplete: () => false };
+  return listText(pages(), (await loadFormat(format)).layout(context));
+}
+
 /** Returns the chunks that an export writes to stdout, whether or not it fails. */
 async function exported(format: TextFormat, pairs: Pairs, failure?: Error): Promise<string[]> {
   const chunks: string[] = [];
   const stream = { write: (chunk: string | Uint8Array) => chunks.push(String(chunk)) > 0 };
   const out = new Output({ format: "simple", isColored: false, isQuiet: false }, stream, stream);
-  await exportToStdout(out, { kvs: kvsOf(pairs, failure), prefix, point, format }).catch((error) => {
+  await exportToStdout(out, await chunksOf(format, pairs, failure), format).catch((error) => {
     if (error !== failure) throw error;
   });
   return chunks;
@@ -364,11 +375,9 @@ describe("The file formats of the CLI's export and import commands", function ()
   it("a failed export leaves an existing file unchanged", async () => {
     const path = join(folder, "out");
     writeFileSync(path, "before");
-    await assert.rejects(
-      exportToFile(path, { kvs: kvsOf(manyPairs, new Error("lost")), prefix, point, format: "jsonl" }),
-    );
+    await assert.rejects(replaceFile(path, await chunksOf("jsonl", manyPairs, new Error("lost"))));
     assert.deepEqual([readdirSync(folder), readFileSync(path, "utf8")], [["out"], "before"]);
-    await exportToFile(path, { kvs: kvsOf(manyPairs), prefix, point, format: "jsonl" });
+    await replaceFile(path, await chunksOf("jsonl", manyPairs));
     assert.deepEqual(await imported(readFileSync(path)), sorted(manyPairs));
   });
 

@@ -29,7 +29,7 @@ const etcdctl = `{${header},"kvs":[${emptyKv},${leasedKv}],"count":2}`;
 
 const consul = (...records: object[]): string => `${JSON.stringify(records, undefined, "\t")}\n`;
 
-const source = toSourceToken({ clusterId: 7n, revision: 9 }, { key: Buffer.from("old/a"), revision: 5 });
+const source = toSourceToken({ clusterId: 7n, revision: 9 }, { key: "old/a", modRevision: 5 });
 const exportedRecord = { type: "put", key: "old/a", value: "1", modRevision: 5, lease: "0", source };
 
 describe("The input of the CLI's import command", () => {
