@@ -12,12 +12,22 @@ import {
   prefixFlag,
   takeStdin,
 } from "../cli/framework/index.ts";
+import { ifRecorded } from "../cli/framework/operation.ts";
 import { withProgress } from "../cli/framework/terminal/progress.ts";
-import { countsText, namespaceOf, PlanCommand, planFlags, planHelp, printPlan } from "../cli/plans/index.ts";
+import {
+  countsText,
+  namespaceOf,
+  PlanCommand,
+  type PlanRun,
+  planFlags,
+  planHelp,
+  printPlan,
+} from "../cli/plans/index.ts";
 import {
   type EntrySink,
   formatOfFile,
   leaseModes,
+  lineEndingWarning,
   type PlannedImport,
   planImport,
   readDirectory,
@@ -25,11 +35,16 @@ import {
   replacingPrefix,
   SortedInput,
   type TextFormat,
+  takeOver,
   textFormats,
 } from "../cli/transfer/index.ts";
+import { newOperationId } from "../history/index.ts";
+import { directoryImportIn, noOperationsText } from "../lib/api/stamp.ts";
 import { documentLimitsHelp } from "../lib/documents/document-error.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
+
+type PlanMode = Readonly<Record<"dry-run" | "keys" | "yes", boolean>>;
 
 /** How `import` reports conflicts if its input is an export of the same cluster. */
 const exportConflicts = {
@@ -48,6 +63,17 @@ const backupConflicts = {
   hint: "to replace the later changes with the values from the backup, add --force",
 };
 
+const directoryConflicts = {
+  cause: "something other than import --dir changed last",
+  hint: "to keep such a change, make the directory match it: give the key's file the stored value, or remove the file of a deleted key; to overwrite the change, add --force, and select its key with --match",
+};
+
+/** How `import --dir` reports conflicts if the server does not record which command has made a write. */
+const unrecordedConflicts = (reason: string) => ({
+  cause: `may have a change that the directory lacks (${reason}, so an earlier import looks like any other write)`,
+  hint: "review the differences with --dry-run --force; to keep a change, make the directory match it; to overwrite the changes, add --force",
+});
+
 export default class Import extends PlanCommand {
   static override summary =
     "Import keys from an export or a configuration file, writing only those that differ.";
@@ -59,6 +85,8 @@ Nested YAML and JSON become keys such as db/port. Numbers and booleans keep thei
 A file can be UTF-8, or UTF-16 with a byte order mark, and has no size limit. One key with its value can take ${limits.importEntryBytesMax / 2 ** 20} MiB of it, as can a file under --dir, and the server's --max-request-bytes also applies. The limit counts a list, and a YAML mapping with an anchor, a merge key or braces, as one value. ${documentLimitsHelp}
 
 If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. If the cluster was since created again, or restored to an earlier state, every existing key that differs is a conflict. To restore an old export on purpose, use --force. From export --snapshot, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
+
+A directory can be imported after every commit. With --dir, a key is a conflict if its last write was not an import --dir, unless the directory was exported after that write. Once its file has the same value, the import takes the key over by writing that value again. A new file is a conflict only if the history shows that something else has deleted its key. etcd does not record what has written a key, so there a second change to a key needs --force.
 
 Keys with a lease, such as locks, are skipped and reported. If such a key has another value in the store than in the input, the exit code is 6. ${planHelp}`;
   static override examples = [
@@ -80,7 +108,7 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
     })(),
     dir: Flags.string({
       description:
-        "Read one key from each file under this directory. --prefix must be empty or end with a slash. .git and system files such as .DS_Store are skipped, and symbolic links are rejected, except those of a mounted ConfigMap or Secret.",
+        "Read one key from each file under this directory, byte for byte. --prefix must be empty or end with a slash. .git and system files such as .DS_Store are skipped, and symbolic links are rejected, except those of a mounted ConfigMap or Secret.",
       helpValue: "<directory>",
       exclusive: ["format"],
     }),
@@ -113,7 +141,7 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
     })(),
     force: Flags.boolean({
       description:
-        "Overwrite the changes that were made after the export, and accept an empty mapping such as {}.",
+        "Overwrite the conflicts, such as the changes that were made after the export, and accept an empty mapping such as {}.",
     }),
     check: Flags.boolean({
       description: "Print the differences without writing anything, and exit with code 6 if there are any.",
@@ -156,7 +184,9 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
         ignoresExisting: flags["ignore-existing"],
         acceptsPartial: flags.partial,
         acceptsEmpty: flags.force,
-        overridesExport: flags.force || flags.check,
+        overridesConflicts: flags.force || flags.check,
+        isDirectory: flags.dir !== undefined,
+        takesOver: !flags.check,
         leases: flags.leases,
         onProgress: (count) => progress.advance(count),
       });
@@ -169,18 +199,48 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
         `Warning: the lease of ${countText(leasesDropped, "new key")} is ignored, and keys without a lease never expire. See --leases.`,
       );
     }
-    await this.carryOut(
-      plan,
-      { "dry-run": flags["dry-run"], keys: flags.keys, yes: flags.yes || plan.counts.delete === 0 },
-      {
-        connected,
-        out,
-        command: "import",
-        note: flags.message ?? defaultNote(args.file ?? flags.dir!),
-        fields: { leasesDropped },
-        ...(isExport && { conflicts: input.isFromBackup ? backupConflicts : conflicts }),
-      },
-    );
+    const run: PlanRun = {
+      connected,
+      out,
+      command: "import",
+      note: flags.message ?? defaultNote(args.file ?? flags.dir!),
+      fields: { leasesDropped },
+      ...(isExport && { conflicts: input.isFromBackup ? backupConflicts : conflicts }),
+    };
+    const mode = {
+      "dry-run": flags["dry-run"],
+      keys: flags.keys,
+      yes: flags.yes || plan.counts.delete === 0,
+    };
+    if (flags.dir === undefined) await this.carryOut(plan, mode, run);
+    else await this.#importDirectory(planned, mode, run);
+  }
+
+  async #importDirectory({ plan, takeovers }: PlannedImport, mode: PlanMode, run: PlanRun): Promise<void> {
+    const { connected, out, note } = run;
+    const warning = mode["dry-run"] || !mode.yes || out.isJson ? undefined : lineEndingWarning(plan);
+    if (warning !== undefined) out.notice(`Warning: ${warning}`);
+    const newLabel = (): string | undefined => {
+      const id = connected.options.operation ?? newOperationId(plan.base);
+      return id && directoryImportIn(id);
+    };
+    const operation = await ifRecorded(connected.client, newLabel());
+    if (operation === undefined) {
+      const conflicts = unrecordedConflicts(noOperationsText[plan.base.timelineId ? "upgrade" : "etcd"]);
+      return this.carryOut(plan, mode, { ...run, conflicts, fields: { ...run.fields, takenOver: 0 } });
+    }
+    // With an operation of their own, the takeovers stay out of an undo of the import.
+    const writeTakeovers = () => takeOver(connected, out, takeovers, { note, operation: newLabel() });
+    if (!mode["dry-run"] && plan.writeCount === 0) await writeTakeovers();
+    await this.carryOut(plan, mode, {
+      ...run,
+      operation,
+      conflicts: directoryConflicts,
+      fields: { ...run.fields, takenOver: takeovers.length },
+      beforeWrite: writeTakeovers,
+    });
+    if (mode["dry-run"] && takeovers.length > 0 && !out.isJson)
+      out.notice(`It would take over ${countText(takeovers.length, "key")} with the directory's value.`);
   }
 }
 

@@ -3,7 +3,7 @@
 import type { KeyValue } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { hexId } from "../../lib/text/format.ts";
-import type { KeyAction, Plan } from "../../plan/index.ts";
+import type { KeyAction, Plan, StepRemarks } from "../../plan/index.ts";
 import type { Origin } from "./origin.ts";
 
 /** The content of a key that exists. */
@@ -21,7 +21,7 @@ interface SeenState {
 }
 
 /** A key that may have to change. */
-export interface Candidate {
+export interface Candidate extends Pick<StepRemarks, "laterAuthors" | "remark"> {
   readonly key: ByteString;
   /** The state to establish, or undefined if the key should not exist. */
   readonly wanted: KeyContent | undefined;
@@ -39,11 +39,22 @@ export interface Candidate {
 
 /** Adds the step for a key, and returns its action. */
 export function addCandidate(plan: Plan, candidate: Candidate): KeyAction {
-  const { key, wanted, current, lease, origin } = candidate;
+  const { key, wanted, current, lease, origin, laterAuthors, remark } = candidate;
   const action = actionFor(candidate);
   const [before, after] = [current?.message.value, wanted?.value as ByteString | undefined];
   if (action === "unchanged") plan.counts.unchanged++;
-  else plan.addStep({ action, key, modRevision: current?.revision ?? 0, before, after, lease, origin });
+  else
+    plan.addStep({
+      action,
+      key,
+      modRevision: current?.revision ?? 0,
+      before,
+      after,
+      lease,
+      origin,
+      laterAuthors,
+      remark,
+    });
   return action;
 }
 

@@ -1,37 +1,18 @@
 /** Compares the input of an import with the store, and plans the changes that make them equal. */
 
-import {
-  ClientStore,
-  failureOf,
-  type KeyValue,
-  type MetaStoreClient,
-  type MetaStoreError,
-  prefix,
-} from "../../client/index.ts";
-import type { ClusterPoint } from "../../history/index.ts";
+import { failureOf, type KeyValue, type MetaStoreClient, prefix } from "../../client/index.ts";
 import { fromBytes, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { limits } from "../../lib/limits.ts";
 import { commandText } from "../../lib/text/command-text.ts";
-import { hexId } from "../../lib/text/format.ts";
-import { findDiscontinuity } from "../../lib/timeline.ts";
-import { findDeletions, inBatches, Plan } from "../../plan/index.ts";
+import { inBatches, Plan, type Step } from "../../plan/index.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
 import { parseLeaseId } from "../framework/input/lease-id.ts";
-import {
-  addCandidate,
-  type Candidate,
-  contentOf,
-  inputError,
-  readBase,
-  readKeyValues,
-} from "../plans/index.ts";
-import {
-  isBackup,
-  isSameCluster,
-  namespacedPoint,
-  namespacedTimelineId,
-  type Source,
-} from "./formats/source.ts";
+import { addCandidate, contentOf, inputError, readBase, readKeyValues } from "../plans/index.ts";
+import { type ComparedKey, directoryJudge, exportJudge, type Judge, relationFinder } from "./conflicts.ts";
+import type { Source } from "./formats/source.ts";
+import { LastWrites } from "./last-writes.ts";
+import { lineEndingRemark } from "./line-ending.ts";
 import type { InputKey, SortedInput } from "./sorted-input.ts";
 
 /**
@@ -51,18 +32,21 @@ export interface ImportOptions {
   readonly acceptsPartial?: boolean;
   /** If true, an input that is empty on purpose, such as `{}`, is accepted. */
   readonly acceptsEmpty?: boolean;
-  /** If true, changes that were made after the export are overwritten like any other difference. */
-  readonly overridesExport?: boolean;
+  /** If true, no key is a conflict, whoever has changed it. */
+  readonly overridesConflicts?: boolean;
+  /** If true, the input is a directory, and a key is a conflict if something other than such an import has last written it. */
+  readonly isDirectory?: boolean;
+  /** If true, the plan of a directory has its takeovers. */
+  readonly takesOver?: boolean;
   readonly leases: (typeof leaseModes)[number];
   /** Called with the number of keys that were compared since the last call. */
   readonly onProgress: (count: number) => void;
 }
 
-/** The state that the user saw of a key that must be treated as changed since. */
-const superseded = { modRevision: 0, isSuperseded: true };
-
 export interface PlannedImport {
   readonly plan: Plan;
+  /** Writes the same value again to each key that matches its file, but whose last write was no `import --dir`. */
+  readonly takeovers: Plan;
   /** True if the plan keeps the changes that were made after an export. */
   readonly isExport: boolean;
   /** True if the cluster's revisions cannot be compared with those of that export. */
@@ -90,23 +74,22 @@ export async function planImport(
     input.spillFile,
     await readBase(client, first ? toBytes(first.key) : prefix(input.prefix)),
   );
-  const relationTo = options.overridesExport
+  const takeovers = new Plan(input.spillFile, plan.base);
+  const relationTo = options.overridesConflicts
     ? () => undefined
     : await relationFinder(client, input, plan.base, options.namespace);
-  const findNew = newKeyFinder(client, input, plan.base, relationTo);
-  // A backup is imported to bring deleted keys back, so only its existing keys can be conflicts.
-  const isExported = (entry: InputKey, current: KeyValue | undefined): boolean =>
-    relationTo(entry) !== undefined && !(current === undefined && isBackup(entry.clusterId));
+  const judge = options.isDirectory
+    ? directoryJudge(new LastWrites(client, input, plan.base), relationTo, options)
+    : exportJudge(client, input, plan.base, relationTo);
   const knownLeases = new Set(["0"]);
   let leasesDropped = 0;
   let blocked = 0;
   const add = async (batch: readonly InputKey[]): Promise<void> => {
     if (options.leases === "keep") await assertLeasesExist(client, batch, knownLeases);
     const states = await readKeyValues(client, batch);
-    const absent = batch.filter(
-      (entry, index) => states[index] === undefined && isExported(entry, undefined),
+    const verdicts = await judge(
+      batch.map((source, index) => ({ key: source.key, source, current: states[index] })),
     );
-    const added = await findNew(absent);
     for (const [index, entry] of batch.entries()) {
       const { key, origin } = entry;
       const current = states[index];
@@ -119,11 +102,10 @@ export async function planImport(
         hasLease: (entry.lease ?? "0") !== "0",
       };
       const lease = { skip: undefined, ignore: "current", keep: entry.lease ?? "current" }[options.leases];
-      const seen =
-        isExported(entry, current) && !added.has(entry)
-          ? exportedState(entry, current, relationTo)
-          : undefined;
-      const action = addCandidate(plan, { key, wanted, current, seen, lease, origin });
+      const { seen, laterAuthors, needsTakeover } = verdicts[index]!;
+      const remark = options.isDirectory ? lineEndingRemark(current?.message.value, wanted.value) : undefined;
+      const action = addCandidate(plan, { key, wanted, current, seen, lease, origin, laterAuthors, remark });
+      if (action === "unchanged" && needsTakeover) takeovers.addStep(takeoverOf(current!, origin));
       if (action === "create" && wanted.hasLease && lease === "current") leasesDropped++;
       if (action === "leased" && !wanted.hasLease) blocked++;
     }
@@ -134,15 +116,10 @@ export async function planImport(
   const discontinued = exports.find((source) => relationTo(source) === "discontinued");
   const strictest =
     discontinued ?? exports.sort((left, right) => left.exportRevision! - right.exportRevision!)[0];
-  if (options.prunes)
-    await planDeletions(
-      client,
-      plan,
-      input,
-      (current) => strictest && exportedState(strictest, current, relationTo),
-    );
+  if (options.prunes) await planDeletions(client, plan, input, judge, strictest ?? {});
   return {
     plan,
+    takeovers,
     isExport: strictest !== undefined,
     isDiscontinued: discontinued !== undefined,
     leasesDropped,
@@ -150,32 +127,15 @@ export async function planImport(
   };
 }
 
-/**
- * Returns whether the cluster continues an export, so that revisions show which keys have changed since. The result is
- * undefined if the input is no export, or is from an unrelated cluster.
- */
-type RelationTo = (source: Source) => "continued" | "discontinued" | undefined;
-
-async function relationFinder(
-  client: MetaStoreClient,
-  input: SortedInput,
-  base: ClusterPoint,
-  namespace: string,
-): Promise<RelationTo> {
-  const own = namespacedPoint({ ...base, clusterId: BigInt(`0x${base.clusterId}`) }, namespace);
-  const ownId = hexId(own.clusterId);
-  const needsAncestry = input.exports.some(({ timelineId }) => timelineId && timelineId !== own.timelineId);
-  const ancestry = (needsAncestry ? await client.maintenance.timelines() : [])
-    .filter(({ parentId }) => parentId !== "")
-    .map((record) => ({ ...record, parentId: namespacedTimelineId(record.parentId, namespace) }));
-  return ({ clusterId, timelineId, exportRevision }) => {
-    // The revisions of a backup may be those of an unrelated cluster, so they cannot show that a key is unchanged.
-    if (isBackup(clusterId)) return "discontinued";
-    // A restore can change the cluster ID.
-    if (!isSameCluster(clusterId, ownId) && !ancestry.some(({ parentId }) => parentId === timelineId))
-      return undefined;
-    const exported = { clusterId: own.clusterId, timelineId, revision: exportRevision! };
-    return findDiscontinuity(exported, own, ancestry) === undefined ? "continued" : "discontinued";
+function takeoverOf({ message: { key, value }, revision }: KeyValue, origin: InputKey["origin"]): Step {
+  return {
+    action: "overwrite",
+    key,
+    modRevision: revision,
+    before: undefined,
+    after: value,
+    lease: "current",
+    origin,
   };
 }
 
@@ -197,80 +157,33 @@ function assertUsable(input: SortedInput, { prunes, acceptsPartial, acceptsEmpty
   );
 }
 
-/** Returns the state that the user saw of a key in an export of this cluster. */
-function exportedState(
-  source: Source,
-  current: KeyValue | undefined,
-  relationTo: RelationTo,
-): Candidate["seen"] {
-  if (current === undefined || relationTo(source) !== "continued") return superseded;
-  const { modRevision = current.revision, exportRevision } = source;
-  return modRevision <= exportRevision! ? { modRevision } : superseded;
-}
-
-/**
- * Returns a function that selects, among absent keys of an export, those that no client has deleted since. Such a
- * key was added to the export by the user. It may also be from another timeline, as after the cluster was created
- * again. The function must be called with ascending keys.
- */
-function newKeyFinder(
-  client: MetaStoreClient,
-  input: SortedInput,
-  base: ClusterPoint,
-  relationTo: RelationTo,
-) {
-  let deletions: ReturnType<typeof findDeletions> | undefined;
-  return async (absent: readonly InputKey[]): Promise<Set<InputKey>> => {
-    const added = new Set<InputKey>();
-    const unrecorded = absent.filter(
-      (entry) => entry.modRevision === undefined && relationTo(entry) === "continued",
-    );
-    for (const revision of new Set(unrecorded.map(({ exportRevision }) => exportRevision!))) {
-      const entries = unrecorded.filter(({ exportRevision }) => exportRevision === revision);
-      for (const entry of await absentAt(client, entries, revision)) added.add(entry);
-    }
-    const others = absent.filter((entry) => !added.has(entry));
-    for (const entry of await absentAt(client, others, base.revision)) {
-      deletions ??= findDeletions(new ClientStore(client, client.leases), input.spillFile, input, {
-        from: 2,
-        to: base.revision,
-      });
-      if ((await deletions)?.(entry.key) === false) added.add(entry);
-    }
-    return added;
-  };
-}
-
-/** Returns the keys that did not exist at a revision, or none if that revision cannot be read. */
-async function absentAt(
-  client: MetaStoreClient,
-  entries: readonly InputKey[],
-  revision: number,
-): Promise<InputKey[]> {
-  try {
-    const states = await readKeyValues(client, entries, { revision });
-    return entries.filter((_, index) => states[index] === undefined);
-  } catch (error) {
-    const { etcdCode } = error as MetaStoreError;
-    if (etcdCode === "compacted" || etcdCode === "futureRevision") return [];
-    throw error;
-  }
-}
-
 async function planDeletions(
   client: MetaStoreClient,
   plan: Plan,
   input: SortedInput,
-  seenOf: (current: KeyValue) => Candidate["seen"],
+  judge: Judge,
+  source: Source,
 ): Promise<void> {
+  let batch: ComparedKey[] = [];
+  let batchBytes = 0;
+  const addBatch = async (): Promise<void> => {
+    const verdicts = await judge(batch);
+    for (const [index, { key, current }] of batch.entries())
+      addCandidate(plan, { key, wanted: undefined, current, ...verdicts[index] });
+    [batch, batchBytes] = [[], 0];
+  };
   const wanted = input[Symbol.iterator]();
   let next = wanted.next();
   for await (const current of client.list(prefix(input.prefix))) {
     const { key } = current.message;
     while (!next.done && next.value.key < key) next = wanted.next();
     if (!next.done && next.value.key === key) continue;
-    addCandidate(plan, { key, wanted: undefined, current, seen: seenOf(current) });
+    batch.push({ key, source, current });
+    batchBytes += key.length + current.message.value.length;
+    if (batch.length === limits.stampsPerRequestMax || batchBytes >= limits.requestSizeBytesMax)
+      await addBatch();
   }
+  await addBatch();
 }
 
 async function assertLeasesExist(

@@ -38,6 +38,8 @@ export interface Stamp {
   readonly note: string;
   /** The ID of the operation that the change is a part of, if any. */
   readonly operation?: string;
+  /** Present if `metastore import --dir` has made the change. */
+  readonly isDirectoryImport?: true;
 }
 
 /** Size of the keys at which a request is full, in bytes. Every server accepts a request of this size. */
@@ -91,10 +93,8 @@ function* batchesOf(versions: readonly KeyVersion[]): Generator<KeyVersion[]> {
 
 export function toStamp(message: StampMessage): Stamp | undefined {
   const { author, authorKind, timeMs, note } = message;
-  const { operation } = splitOperation(message.operation);
+  const { undoes: _, ...operationFields } = splitOperation(message.operation);
   const kind = authorKinds[authorKind - 1];
   const time = timeMs === 0 ? undefined : new Date(timeMs);
-  return (
-    kind && { ...splitAuthor(kind, author), authorKind: kind, time, note, ...(operation && { operation }) }
-  );
+  return kind && { ...splitAuthor(kind, author), authorKind: kind, time, note, ...operationFields };
 }

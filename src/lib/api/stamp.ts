@@ -17,7 +17,7 @@ export const unverifiedNameBytesMax = 64;
 
 /**
  * The gRPC metadata key and HTTP header that makes a write a part of an operation. It has the operation's ID. An undo adds a colon
- * and what it takes back. The server stores the value, and interprets only the ID.
+ * and what it takes back, and `import --dir` adds `:dir`. The server stores the value, and interprets only the ID.
  */
 export const operationHeader = "metastore-operation";
 
@@ -40,10 +40,20 @@ export function storedOperation(text: string): string {
   return text.replace(/^op(?=\d+-)/, "");
 }
 
+const DIRECTORY_IMPORT = "dir";
+
+/** Returns the value of {@link operationHeader} for the writes that `import --dir` makes in an operation. */
+export function directoryImportIn(operation: string): string {
+  return `${operation}:${DIRECTORY_IMPORT}`;
+}
+
 /** Returns the parts of a value of {@link operationHeader}, with the ID as it is shown, or no fields if the value is empty or invalid. */
-export function splitOperation(value = ""): Pick<JsonStamp, "operation" | "undoes"> {
-  const [, operation, undoes] = (value.length <= operationBytesMax && OPERATION.exec(value)) || [];
-  return { ...(operation && { operation: shownOperation(operation) }), ...(undoes && { undoes }) };
+export function splitOperation(value = ""): Pick<JsonStamp, "operation" | "undoes" | "isDirectoryImport"> {
+  const [, id, detail] = (value.length <= operationBytesMax && OPERATION.exec(value)) || [];
+  if (id === undefined) return {};
+  const operation = shownOperation(id);
+  if (detail === DIRECTORY_IMPORT) return { operation, isDirectoryImport: true };
+  return { operation, ...(detail && { undoes: detail }) };
 }
 
 /** Returns the reason why a text is not a value of {@link operationHeader}, or undefined if it is one. An empty text means none. */
@@ -74,6 +84,8 @@ export interface JsonStamp {
   readonly operation?: string;
   /** Present if the write is an undo. It says which changes were taken back, in the format of src/undo/change-sets/undone.ts, or is `auth`. */
   readonly undoes?: string;
+  /** Present if `import --dir` has made the write. */
+  readonly isDirectoryImport?: true;
 }
 
 /** Returns the stored author of the kind "address". It is `ADDRESS NAME`, or only the address if the name is empty. */
@@ -102,12 +114,13 @@ interface DecodedStamp {
   readonly time: Date | undefined;
   readonly note: string;
   readonly operation?: string | undefined;
+  readonly isDirectoryImport?: true;
 }
 
 /** Returns the JSON fields of a stamp, or no fields if `stamp` is undefined. */
 export function toJsonStamp(stamp: DecodedStamp | undefined): JsonStamp {
   if (stamp === undefined) return {};
-  const { authorKind, time, note } = stamp;
+  const { authorKind, time, note, isDirectoryImport } = stamp;
   const { author, unverifiedName = stamp.unverifiedName } = splitAuthor(authorKind, stamp.author);
   return {
     ...(author !== "" && { author }),
@@ -116,6 +129,7 @@ export function toJsonStamp(stamp: DecodedStamp | undefined): JsonStamp {
     ...(time && { time: time.toISOString() }),
     ...(note !== "" && { note }),
     ...splitOperation(stamp.operation),
+    ...(isDirectoryImport && { isDirectoryImport }),
   };
 }
 

@@ -12,7 +12,6 @@ import {
   permissionType,
   type RevokedToken,
 } from "../../codec/index.ts";
-import { splitOperation } from "../../lib/api/stamp.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { type ByteString, compare, EMPTY, fromBytes, OPEN_END, toBytes } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
@@ -342,7 +341,8 @@ export class AuthStore {
   /** Returns the grant revision for a grant that is not held yet. A grant from an undo gets back the one that it had. */
   #grantRevisionOf(change: AuthChange, origin: ChangeOrigin | undefined): number {
     if (!origin?.hasGrantRevision) return 0;
-    const isUndo = splitOperation(origin.stamp?.operation).undoes !== undefined;
+    // This determines stored state, so it must not follow the meanings that later releases give the text after the colon.
+    const isUndo = origin.stamp?.operation?.includes(":") === true;
     return (
       (isUndo ? lastRevisionOf(change, this.#history.stored?.changes ?? []) : undefined) ?? origin.revision
     );

@@ -190,7 +190,7 @@ describe("metastore import (loads keys from a file)", function () {
         "conflict p/created",
         "delete p/removed",
       ]);
-      const forced = await plan(records, { prunes: true, overridesExport: true });
+      const forced = await plan(records, { prunes: true, overridesConflicts: true });
       assert.deepEqual(await apply(forced), ["overwrite p/changed", "create p/deleted", "delete p/created"]);
     });
   }

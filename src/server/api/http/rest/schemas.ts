@@ -113,6 +113,10 @@ export const stampFields = {
     .string()
     .optional()
     .describe("Present if the change is part of an undo. It is opaque, and says what was taken back."),
+  isDirectoryImport: z
+    .literal(true)
+    .optional()
+    .describe("Present if `metastore import --dir` has made the change."),
 };
 
 /** Returns the `stampFields` of a record. A record without a stamp may still have a commit time. */
