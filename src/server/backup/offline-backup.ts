@@ -238,7 +238,6 @@ function offlineAccess(fs: Fs, scratchParent: string) {
       path: scratch?.path ?? database,
       cacheSizeBytes: limits.storageCacheBytesMin,
       clock,
-      isOffline: true,
       onFailure: (error) => {
         failure ??= error;
       },

@@ -1,12 +1,12 @@
 /** Creates a member's state machine, with its MVCC store and lessor, on the memory or RocksDB engine. */
 
 import { getHeapStatistics } from "node:v8";
-import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { doublingBounds, type Histogram, type Metrics, noMetrics } from "../../lib/metrics/metrics.ts";
 import type { Config } from "../config/index.ts";
 import { Lessor } from "../lease/index.ts";
 import { type CompactionObserver, Store } from "../mvcc/index.ts";
-import { DurableState, isCompactionUrgent } from "../node/index.ts";
+import { DurableState } from "../node/index.ts";
 import { StateMachine } from "../state/index.ts";
 import {
   assertRocksModule,
@@ -20,24 +20,6 @@ import {
 } from "../storage/index.ts";
 import type { MemberState } from "./open-storage.ts";
 
-/**
- * Ratio of the pause after a compaction batch to the time that the batch took. With a ratio of 9, compaction
- * runs about a tenth of the time.
- */
-const COMPACTION_PAUSE_FACTOR = 9;
-/**
- * Ratio of pause time to work time for a compaction that is falling behind, because the next large compaction
- * is already waiting. With a ratio of 1, compaction runs about half of the time.
- */
-const COMPACTION_PAUSE_FACTOR_BEHIND = 1;
-/** Minimum pause between compaction batches, in milliseconds. Timers cannot wait for less. */
-const PAUSE_MS_MIN = 1;
-/**
- * Maximum pause between two batches of a compaction, in milliseconds. Pauses grow with the duration of the
- * previous batch, so without a maximum they could last hours. A longer --compaction-sleep-interval takes
- * precedence.
- */
-const PAUSE_MS_MAX = 5_000;
 /**
  * Fraction of the JavaScript heap that one read from RocksDB may use by default. A larger read could make the
  * member run out of memory.
@@ -87,8 +69,6 @@ export interface MemberStateOptions {
   readonly memoryBytes?: number;
   /** Opens an existing RocksDB database without changing it (see `DiskEngineOptions.isReadOnly`). */
   readonly isReadOnly?: boolean;
-  /** True if no clients are served, so that a compaction need not pause. */
-  readonly isOffline?: boolean;
 }
 
 /**
@@ -219,15 +199,10 @@ export function createEmptyState(options: MemberStateOptions): StateMachine {
 
 function createStateMachine(engine: Engine, options: MemberStateOptions): StateMachine {
   const { clock, metrics, compactionObserver, config, deletesPerSliceMax } = options;
-  const pauseMsMin = Math.max(PAUSE_MS_MIN, config?.compactionPauseMsMin ?? 0);
+  const sleepMs = config?.compactionPauseMsMin ?? 0;
   const lessor = new Lessor(metrics);
-  const pause = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
-  const pauseCompaction = (batchMs: number, isBehind: boolean): Promise<void> => {
-    if (options.isOffline === true) return yieldToEventLoop(clock);
-    if (config !== undefined && isCompactionUrgent(state, config.quotaBytes)) return pause(pauseMsMin);
-    const factor = isBehind ? COMPACTION_PAUSE_FACTOR_BEHIND : COMPACTION_PAUSE_FACTOR;
-    return pause(Math.max(pauseMsMin, Math.min(PAUSE_MS_MAX, factor * batchMs)));
-  };
+  const pauseCompaction = (): Promise<void> =>
+    sleepMs > 0 ? new Promise((resolve) => clock.after(sleepMs, resolve)) : clock.timeSlices.next();
   const store = new Store({
     engine,
     leases: lessor,
@@ -239,6 +214,5 @@ function createStateMachine(engine: Engine, options: MemberStateOptions): StateM
     metrics,
     ...(deletesPerSliceMax === undefined ? {} : { deletesPerSliceMax }),
   });
-  const state = new StateMachine(store, lessor, metrics);
-  return state;
+  return new StateMachine(store, lessor, metrics);
 }

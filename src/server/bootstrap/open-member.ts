@@ -121,7 +121,7 @@ export async function openMember(
     },
     migrate: (directory, found) =>
       migrateMember(context, directory, found, {
-        openState: (path) => createMemberState({ ...stateOptions, path, isOffline: true }),
+        openState: (path) => createMemberState({ ...stateOptions, path }),
         assertStartable: checks.assertStartable,
       }),
   };

@@ -16,13 +16,14 @@ import {
 import type { Engine } from "../storage/index.ts";
 import { hashRecords } from "./hash.ts";
 
-/** Default number of records that one batch of a compaction examines in the memory engine. */
-const BATCH_RECORDS = 500;
+/** Number of records that one batch examines while nothing is written. A request can wait for a whole batch. */
+const BATCH_RECORDS = { inMemory: 500, onDisk: 100 };
 /**
- * Default number of key versions that the disk engine removes in one compaction batch. A batch size of 1,000
- * raised the p99 write latency by 20 ms.
+ * A batch grows by this multiple of the records that were written since the previous one began. A batch on disk takes several
+ * event-loop iterations however small it is, so a fixed size would fall behind on a busy member.
  */
-const DISK_BATCH_RECORDS = 200;
+const CATCH_UP_FACTOR = 2;
+const BATCH_RECORDS_MAX = 4_000;
 const REMEMBERED_HASHES_MAX = 10;
 /**
  * The largest store for which a compaction also computes a hash. Hashing reads every version with its value, so in
@@ -63,25 +64,16 @@ export interface CompactorOptions {
   readonly engine: Engine;
   /**
    * Returns the number of key versions that have been written to the store since startup. Compaction uses it to
-   * correct for concurrent writes when it counts the versions that it removed.
+   * keep up with concurrent writes, and to correct for them when it counts the versions that it removed.
    */
   readonly recordsWritten: () => number;
   /** Returns a promise that must resolve before a compaction at `revision` removes anything, or undefined. */
   readonly beforeRemoval?: (revision: number) => Promise<void> | undefined;
   /** Yields to the event loop. */
   readonly yieldControl: () => Promise<void>;
-  /**
-   * Pauses between two batches of a compaction.
-   *
-   * @param batchMs - How long the last batch took, or 0 if batches are not timed.
-   * @param isBehind - True if compaction is falling behind and should avoid long pauses. That is the case
-   *   when the next compaction already covers more than half as many revisions as the running one.
-   */
-  readonly pause: (batchMs: number, isBehind: boolean) => Promise<void>;
-  /**
-   * Optional limit on the number of records per compaction batch. A value above the default batch size has no
-   * effect.
-   */
+  /** Pauses between two batches of a compaction. */
+  readonly pause: () => Promise<void>;
+  /** Lowers the built-in limit on the number of records per batch. */
   readonly batchRecordsMax?: number | undefined;
   readonly observer?: CompactionObserver | undefined;
   readonly clock?: Pick<Clock, "nowMs" | "wallMs">;
@@ -272,14 +264,7 @@ export class Compactor {
   }
 
   async #compact(): Promise<void> {
-    const {
-      engine,
-      yieldControl,
-      pause,
-      observer,
-      clock = stoppedClock,
-      batchRecordsMax = Number.POSITIVE_INFINITY,
-    } = this.#options;
+    const { engine, yieldControl, observer, clock = stoppedClock } = this.#options;
     const epoch = this.#epoch;
     // Yield first, so that the response to the Compact request does not wait for the first batch.
     await yieldControl();
@@ -299,28 +284,7 @@ export class Compactor {
     };
     const hash = isHashed ? await hashRecords(engine, scope, yieldControl).catch(ignoreIfReset) : undefined;
     const unremoved = this.#unremoved;
-    const batchRecords = Math.min(
-      batchRecordsMax,
-      engine.loader === undefined ? BATCH_RECORDS : DISK_BATCH_RECORDS,
-    );
-    while (epoch === this.#epoch) {
-      await this.#waitForHolds();
-      if (epoch !== this.#epoch) return;
-      const batchStartMs = clock.nowMs();
-      const batchMs = (): number => clock.nowMs() - batchStartMs;
-      observer?.compactionBatchStarted?.();
-      const step = engine.compactStep(revision, batchRecords);
-      let tookMs = batchMs();
-      this.#pauseMs.observe(tookMs);
-      let isDone = step;
-      if (isDone instanceof Promise) {
-        this.#lastBatch = isDone.then(noop, noop);
-        isDone = await isDone;
-        tookMs = batchMs();
-      }
-      if (isDone) break;
-      await pause(tookMs, 2 * (this.#scheduledRevision - revision) > revision - compactRevision);
-    }
+    await this.#removeInBatches(revision, epoch);
     if (epoch !== this.#epoch) return;
     const removed = unremoved - this.#unremoved;
     const durationMs = clock.nowMs() - startMs;
@@ -333,6 +297,29 @@ export class Compactor {
     this.#isHistoryIntact = true;
     if (hash !== undefined) {
       this.#hashes = [...this.#hashes, { hash, compactRevision, revision }].slice(-REMEMBERED_HASHES_MAX);
+    }
+  }
+
+  async #removeInBatches(revision: number, epoch: number): Promise<void> {
+    const { engine, pause, observer, recordsWritten, clock = stoppedClock } = this.#options;
+    const recordsMax = Math.min(BATCH_RECORDS_MAX, this.#options.batchRecordsMax ?? BATCH_RECORDS_MAX);
+    const idleRecords = BATCH_RECORDS[engine.loader === undefined ? "inMemory" : "onDisk"];
+    let writtenBefore = recordsWritten();
+    while (epoch === this.#epoch) {
+      await this.#waitForHolds();
+      if (epoch !== this.#epoch) return;
+      const catchUpRecords = CATCH_UP_FACTOR * (recordsWritten() - writtenBefore);
+      writtenBefore = recordsWritten();
+      const startMs = clock.nowMs();
+      observer?.compactionBatchStarted?.();
+      let isDone = engine.compactStep(revision, Math.min(recordsMax, idleRecords + catchUpRecords));
+      this.#pauseMs.observe(clock.nowMs() - startMs);
+      if (isDone instanceof Promise) {
+        this.#lastBatch = isDone.then(noop, noop);
+        isDone = await isDone;
+      }
+      if (isDone) return;
+      await pause();
     }
   }
 

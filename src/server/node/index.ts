@@ -9,7 +9,6 @@ export { replayLog } from "./log-replay.ts";
 export { AutoCompactor } from "./maintenance/auto-compactor.ts";
 export { CorruptionCheck } from "./maintenance/corruption-check.ts";
 export { QuotaMonitor } from "./maintenance/quota-monitor.ts";
-export { isCompactionUrgent } from "./maintenance/write-throttle.ts";
 export { ClusterVersionMonitor } from "./membership/cluster-version-monitor.ts";
 export { dataLostError, supersededError } from "./membership/fatal-errors.ts";
 export type { MemberAdded } from "./membership/member-changes.ts";

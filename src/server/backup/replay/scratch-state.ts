@@ -131,7 +131,6 @@ export class ScratchState {
       path: kind === "rocksdb" ? await this.#newScratchPath() : "",
       cacheSizeBytes: limits.storageCacheBytesMin,
       clock: this.#options.clock,
-      isOffline: true,
       onFailure: (error) => {
         this.#failure ??= error;
       },

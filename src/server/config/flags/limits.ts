@@ -105,12 +105,12 @@ export const limitFlags = {
   compactionBatchRecordsMax: setting("compaction-batch-limit", "etcd", "STORAGE", {
     parser: converted(asClampedInteger({ isSigned: true }), (records) => records || undefined),
     default: "0",
-    help: "Maximum number of key versions that a compaction examines in one batch. A built-in limit of a few hundred always applies, so this flag can only lower it. 0 selects the built-in limit.",
+    help: "Maximum number of key versions that a compaction examines in one batch. A built-in limit of a few thousand always applies, so this flag can only lower it. 0 selects the built-in limit.",
   }),
   compactionPauseMsMin: setting("compaction-sleep-interval", "etcd", "STORAGE", {
     parser: asDurationMs(),
     default: "0s",
-    help: "Minimum pause between compaction batches. The pause is longer after a slow batch.",
+    help: "Pause between compaction batches. With 0s, a compaction uses the time that requests leave.",
   }),
   corruptCheckTimeMs: ruleInput("corrupt-check-time", "etcd", "STORAGE", {
     parser: asDurationMs(),

@@ -7,12 +7,11 @@ import { alarmType } from "../../../codec/index.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Series } from "../../../lib/metrics/metrics.ts";
-import type { StateMachine } from "../../state/index.ts";
 import type { MemberNode } from "../node.ts";
 import type { ClientCall } from "../types.ts";
 import { isHistoryNearQuota } from "./auto-compactor.ts";
 
-/** Used share of the storage quota from which a compaction, and the work that delays it, run without pauses. */
+/** Used share of the storage quota from which the work that delays a compaction runs without pauses. */
 const URGENT_SHARE = 0.8;
 /** Used share of the storage quota from which writes are throttled. */
 const THROTTLED_SHARE = 0.9;
@@ -53,15 +52,6 @@ interface WaitingWrite {
   readonly result: PromiseWithResolvers<void>;
 }
 
-/** Returns whether a requested compaction has not finished, although the store is close to its quota or grows quickly. */
-export function isCompactionUrgent(state: StateMachine, quotaBytes: number): boolean {
-  return state.store.isCompactionOutrun || isSpaceAwaited(state, quotaBytes);
-}
-
-function isSpaceAwaited(state: StateMachine, quotaBytes: number): boolean {
-  return state.store.isCompactionPending && state.sizeBytes >= URGENT_SHARE * quotaBytes;
-}
-
 /**
  * Queues writes before they are proposed, so a write that fails here was never applied.
  *
@@ -83,14 +73,18 @@ export class WriteThrottle {
     );
   }
 
-  /** Whether work that delays a compaction must run without pauses. */
+  /**
+   * Whether a requested compaction has not finished, although the store is close to its quota or grows quickly. Work that delays
+   * the compaction must then run without pauses.
+   */
   get isCompactionUrgent(): boolean {
-    return isCompactionUrgent(this.#node.state, this.#node.quotaBytes);
+    return this.#node.state.store.isCompactionOutrun || this.isSpaceAwaited;
   }
 
   /** Whether writes will soon have to wait for a compaction. */
   get isSpaceAwaited(): boolean {
-    return isSpaceAwaited(this.#node.state, this.#node.quotaBytes);
+    const { state, quotaBytes } = this.#node;
+    return state.store.isCompactionPending && state.sizeBytes >= URGENT_SHARE * quotaBytes;
   }
 
   /** Whether a store that exceeds its quota can wait for its compaction, instead of raising NOSPACE. */

@@ -53,40 +53,17 @@ describe("Background compaction of the key history", () => {
     assert.equal(compactor.finishedRevision, 5_001);
   });
 
-  it("reports that it is falling behind if the revisions waiting for compaction exceed half of those being compacted", async () => {
-    const engine = createEngine(6_000);
-    const flags: boolean[] = [];
-    const pause = (_batchMs: number, isBehind: boolean): Promise<void> => {
-      flags.push(isBehind);
-      if (flags.length === 2) compactor.schedule(3_999);
-      if (flags.length === 4) compactor.schedule(4_600);
+  it("removes records faster than clients write them, although it gets only one batch for every 1,500 writes", async () => {
+    const engine = createEngine(30_000);
+    let written = 0;
+    const pause = (): Promise<void> => {
+      written += 1_500;
       return yieldControl();
     };
-    const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause }, -1);
-    compactor.schedule(3_001);
+    const compactor = new Compactor({ recordsWritten: () => written, engine, yieldControl, pause }, -1);
+    compactor.schedule(30_001);
     await compactor.finished();
-    assert.deepEqual(flags, [false, false, false, false, true, true, false, false, false]);
-  });
-
-  it("passes the duration of each batch of removals to the callback that pauses between batches", async () => {
-    let nowMs = 0;
-    const engine = createEngine(3_000);
-    const { compactStep } = engine;
-    engine.compactStep = (...args) => {
-      nowMs += 7;
-      return compactStep.apply(engine, args);
-    };
-    const batchesMs: number[] = [];
-    const pause = (batchMs: number): Promise<void> => {
-      batchesMs.push(batchMs);
-      return yieldControl();
-    };
-    const clock = { nowMs: () => nowMs, wallMs: () => 0 };
-    const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause, clock }, -1);
-    compactor.schedule(3_001);
-    await compactor.finished();
-    assert.ok(batchesMs.length >= 2);
-    assert.deepEqual([...new Set(batchesMs)], [7]);
+    assert.ok(written < 30_000, `${written} records were written meanwhile`);
   });
 
   for (const { why, error } of [
