@@ -27,8 +27,9 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { earlierReaderOf, upgradeStart } from "../../migrations/change-log/index.ts";
 import { type ChangeSaver, FIRST_REVISION } from "../mvcc/index.ts";
-import { ambiguousTimeError, CLOCK_STEP_MS_MAX, type StateMachine } from "../state/index.ts";
+import type { StateMachine } from "../state/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
+import { CompactedTimes } from "./compacted-times.ts";
 import { KeyEraser } from "./key-eraser.ts";
 import { saveFile } from "./save-file.ts";
 
@@ -76,6 +77,7 @@ export class ChangeLog implements ChangeSaver {
     addedFileBytes: 0,
     isDiskFull: false,
   };
+  readonly #times: CompactedTimes = new CompactedTimes(this);
   #savedRevision: number;
   /** The store's epoch to which `#savedRevision` belongs. */
   #epoch: number;
@@ -104,7 +106,9 @@ export class ChangeLog implements ChangeSaver {
     this.start = new HistoryStart(options.paths.changeLogStart, this.directory.disk, upgradeStart);
     this.#thinner = new Thinner(this.directory, options.log);
     this.expiry = new Expiry(options.settings.retentionMs, options.clock, options.log);
-    if (this.isEnabled) state.store.changeSaver = this;
+    if (!this.isEnabled) return;
+    state.store.changeSaver = this;
+    state.commitTimes.onCompact = (rows) => this.#times.keep(rows);
   }
 
   get isEnabled(): boolean {
@@ -150,7 +154,7 @@ export class ChangeLog implements ChangeSaver {
 
   /** The revisions that are missing from the readable files, newest first. Forgotten revisions do not count. */
   get gaps(): Gap[] {
-    return gapsIn(this.files.filter(this.directory.isReadable), this.span, this.#savedTimeMs);
+    return gapsIn(this.files.filter(this.directory.isReadable), this.span, this.#times.firstUnsavedTimeMs);
   }
 
   /** The gaps after the start of the history, newest first. */
@@ -181,7 +185,7 @@ export class ChangeLog implements ChangeSaver {
   get reach(): { readonly revision: number; readonly timeMs: number } {
     const revision = this.gaps[0]?.to ?? this.firstRevision - 1;
     const file = fileCovering(this.files, revision + 1);
-    return { revision, timeMs: file?.timeMsMin || (this.state.commitTimes.earliestTimeMs ?? 0) };
+    return { revision, timeMs: file?.timeMsMin || this.#times.firstUnsavedTimeMs };
   }
 
   /** Returns the gap around a revision that is forgotten, or that no file covers. */
@@ -189,9 +193,9 @@ export class ChangeLog implements ChangeSaver {
     const { files, span, startRevision } = this;
     if (revision > startRevision) {
       const kept = { from: startRevision + 1, to: span.to };
-      return { ...gapAround(files, revision, kept, this.#savedTimeMs), isStart: false };
+      return { ...gapAround(files, revision, kept, this.#times.firstUnsavedTimeMs), isStart: false };
     }
-    const toTimeMs = files.find(({ to }) => to > startRevision)?.timeMsMin ?? this.#savedTimeMs;
+    const toTimeMs = files.find(({ to }) => to > startRevision)?.timeMsMin ?? this.#times.firstUnsavedTimeMs;
     return { from: FIRST_REVISION + 1, to: startRevision, fromTimeMs: 0, toTimeMs, isStart: true };
   }
 
@@ -235,9 +239,12 @@ export class ChangeLog implements ChangeSaver {
     else if (isLastChance) this.#currentSave?.abort(new Error("writes need the space in the storage quota"));
   }
 
-  /** Resolves once the files cover the revisions that are compacted now, as far as they ever will by this member's own work. */
-  async waitUntilSaved(): Promise<void> {
-    await Promise.all([this.open(), this.save(this.state.store.compactRevision)]);
+  /**
+   * Resolves once the files cover the revisions that are compacted now, as far as they ever will by this member's own work.
+   * @param revision - The last revision that the caller needs.
+   */
+  async waitUntilSaved(revision = Number.POSITIVE_INFINITY): Promise<void> {
+    await Promise.all([this.open(), this.save(Math.min(revision, this.state.store.compactRevision))]);
   }
 
   /**
@@ -319,49 +326,14 @@ export class ChangeLog implements ChangeSaver {
     await this.start.discard(directory, oldest);
   }
 
-  /** Returns the commit times of compacted revisions, with 0 for one that is unknown. */
-  async timesOf(revisions: readonly number[]): Promise<number[]> {
-    await this.waitUntilSaved();
-    const { files, firstRevision } = this;
-    const timesMs = revisions.map(() => 0);
-    for (const file of files) {
-      const isInFile = (revision: number) =>
-        revision >= Math.max(file.from, firstRevision) && revision <= file.to;
-      if (!revisions.some(isInFile)) continue;
-      const rows = await this.directory.read(file, (reader) => reader.times()).catch(() => []);
-      const ordered = [...revisions.entries()].filter(([, revision]) => isInFile(revision));
-      let row = -1;
-      for (const [index, revision] of ordered.sort(([, left], [, right]) => left - right)) {
-        while ((rows[row + 1]?.[0] ?? Number.POSITIVE_INFINITY) <= revision) row++;
-        timesMs[index] = rows[row]?.[1] ?? 0;
-      }
-    }
-    return timesMs;
+  /** See `CompactedTimes.timesOf`. */
+  timesOf(revisions: readonly number[]): Promise<number[]> {
+    return this.#times.timesOf(revisions);
   }
 
-  /**
-   * Returns the latest revision that was committed at or before a time that precedes the store's own commit times. Returns
-   * undefined if that time is in a gap or before the log.
-   *
-   * @throws StatusError if the time is ambiguous, because a clock was set back.
-   */
-  async revisionAt(timeMs: number): Promise<number | undefined> {
-    await this.waitUntilSaved();
-    const files = this.files.filter(({ timeMsMin }) => timeMsMin > 0);
-    const file = files.findLast(({ timeMsMin }) => timeMsMin <= timeMs);
-    if (file === undefined) return undefined;
-    const rows = await this.directory.read(file, (reader) => reader.times()).catch(() => undefined);
-    if (rows === undefined) return undefined;
-    const last = rows.findLastIndex(([, rowMs]) => rowMs <= timeMs);
-    const revision = (rows[last + 1]?.[0] ?? file.to + 1) - 1;
-    const isLater = (otherMs: number): boolean => otherMs > timeMs + CLOCK_STEP_MS_MAX;
-    const earlier =
-      files.find(({ to, timeMsMax }) => to < file.from && isLater(timeMsMax))?.from ??
-      rows.slice(0, last).find(([, rowMs]) => isLater(rowMs))?.[0];
-    if (earlier !== undefined) throw ambiguousTimeError(timeMs, [earlier - 1, revision]);
-    // The time may belong to a later revision whose time is lost.
-    const isBeforeGap = revision < this.savedRevision && fileCovering(this.files, revision + 1) === undefined;
-    return isBeforeGap || revision < this.firstRevision - 1 ? undefined : revision;
+  /** See `CompactedTimes.revisionAt`. */
+  revisionAt(timeMs: number): Promise<number | undefined> {
+    return this.#times.revisionAt(timeMs);
   }
 
   /** Ends a step of background work, as `TimeSlices.next` does. Rejects once the log is closed. */
@@ -374,11 +346,6 @@ export class ChangeLog implements ChangeSaver {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.directory.disk.close();
-  }
-
-  /** The commit time of `savedRevision` if the store still knows it, and otherwise a later time. */
-  get #savedTimeMs(): number {
-    return this.state.commitTimes.earliestTimeMs ?? 0;
   }
 
   async #saveCompacted(): Promise<void> {

@@ -79,7 +79,7 @@ export class GapFiller {
     const changeLog = this.#changeLog;
     const [from, to, offset] = decodeNumbers(body);
     // The caller takes a list as final, so it must include the compactions that are still being saved.
-    await (method === changeLogMethods.list ? changeLog.waitUntilSaved() : changeLog.open());
+    await (method === changeLogMethods.list ? changeLog.waitUntilSaved(to) : changeLog.open());
     const { keyEraser, firstRevision } = changeLog;
     const files = keyEraser.isPending ? [] : changeLog.files.filter((file) => file.from >= firstRevision);
     if (method === changeLogMethods.list) {

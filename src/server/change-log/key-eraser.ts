@@ -30,6 +30,11 @@ export class KeyEraser {
     return this.#changeLog.state.keyErasures.at(-1)?.count ?? 0;
   }
 
+  /** The highest revision of an erasure with a pattern, or 0. */
+  get lastRevision(): number {
+    return lastRevisionOf(this.#changeLog.state.keyErasures);
+  }
+
   /** True while a file may still have an erased value. */
   get isPending(): boolean {
     return this.completedCount < this.requestedCount;
@@ -42,7 +47,7 @@ export class KeyEraser {
   /** Returns changes without their erased values. */
   readonly mask = async (changes: readonly StoredChange[]): Promise<readonly StoredChange[]> => {
     const { keyErasures } = this.#changeLog.state;
-    const lastRevision = lastRevisionOf(keyErasures);
+    const { lastRevision } = this;
     if (changes.every(({ record }) => record.modRevision > lastRevision)) return changes;
     const erasedRevisionOf = erasedRevisionsOf(keyErasures);
     const pendingRevisionOf = erasedRevisionsOf(this.#pending);

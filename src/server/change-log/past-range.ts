@@ -1,6 +1,6 @@
 /**
- * Reads keys as they were at a compacted revision. That state is the store's oldest one with the changes in between taken back:
- * a key that has such changes gets the version that the first of them replaced.
+ * Reads keys as they were at a compacted revision. The store still has the states that are not saved. An earlier state is the
+ * last saved one with the changes in between taken back: a key that has such changes gets the version that the first of them replaced.
  */
 
 import {
@@ -64,8 +64,8 @@ export class MissingChangesError extends Error {
 
 export interface PastRangeContext {
   readonly changeLog: ChangeLog;
-  /** Reads the first keys of a range from the store, at its compact revision at that moment. It may return fewer than the limit. */
-  readonly readOldest: (request: RangeRequest) => Promise<{ response: RangeResponse; revision: number }>;
+  /** Reads the first keys of a range from `Store.intact`. It may return fewer than the limit. */
+  readonly readStore: (request: RangeRequest) => Promise<RangeResponse>;
   /** Called between time slices. It rejects to end the read. */
   readonly pause: () => Promise<void>;
 }
@@ -104,10 +104,30 @@ async function assertNotSkipped({ changeLog, pause }: PastRangeContext, revision
   const span = { from: revision, to: timeline.firstRevision };
   const ranges = [{ key: OPEN_END, rangeEnd: OPEN_END }];
   const query = { ...span, ranges, isOldestFirst: true, keysOnly: true, limit: 1, sizeBytesMax: 1 };
-  await changeLog.waitUntilSaved();
+  // A search of the store would step through all of the skipped revisions.
+  await changeLog.waitUntilSaved(span.to);
   const { changes, gap, excluded, next } = await queryChanges(changeLog, query, pause);
   if (changes.length === 0 && excluded.length === 0 && gap === undefined && next === undefined)
     throw new MissingChangesError({ ...span, fromTimeMs: 0, toTimeMs: 0, isStart: false });
+}
+
+/** Reads from the store at the revision that is closest to `pastRevision`. The files cover the changes between the two. */
+async function readClosest(
+  { changeLog, readStore }: PastRangeContext,
+  pastRevision: number,
+  fields: Partial<RangeRequest>,
+): Promise<{ response: RangeResponse; revision: number }> {
+  for (;;) {
+    // Before that revision, the store has erased values. Only changes can be masked.
+    await changeLog.waitUntilSaved(changeLog.keyEraser.lastRevision);
+    const revision = Math.max(pastRevision, changeLog.savedRevision);
+    try {
+      return { response: await readStore(createRangeRequest({ ...fields, revision })), revision };
+    } catch (error) {
+      // The read may have waited for memory, and a compaction has then overtaken it.
+      if (changeLog.savedRevision <= revision) throw error;
+    }
+  }
 }
 
 /** The store responds to a range with its own records, which still have their stamps. */
@@ -124,7 +144,7 @@ interface Step {
 /** Returns the past state of the range's first keys. */
 async function readStep(context: PastRangeContext, query: PastRangeQuery, limit: number): Promise<Step> {
   const { key, rangeEnd, keysOnly } = query;
-  const { response, revision } = await context.readOldest(createRangeRequest({ key, rangeEnd, limit }));
+  const { response, revision } = await readClosest(context, query.revision, { key, rangeEnd, limit });
   const lastKey = response.more ? response.kvs.at(-1)?.key : undefined;
   const firstChanges = new FirstChanges(query, lastKey && keyAfter(lastKey), limit);
   await visitChanges(context, query, revision, firstChanges);
@@ -141,9 +161,7 @@ async function readStep(context: PastRangeContext, query: PastRangeQuery, limit:
 
 async function countKeys(context: PastRangeContext, query: PastRangeQuery): Promise<number> {
   const { key, rangeEnd } = query;
-  const { response, revision } = await context.readOldest(
-    createRangeRequest({ key, rangeEnd, countOnly: true }),
-  );
+  const { response, revision } = await readClosest(context, query.revision, { key, rangeEnd, countOnly: true });
   let { count } = response;
   let countBeforeFile = count;
   await visitChanges(context, { ...query, keysOnly: true }, revision, {
@@ -178,7 +196,6 @@ async function visitChanges(
   lastRevision: number,
   visitor: ChangeVisitor,
 ): Promise<void> {
-  await changeLog.waitUntilSaved();
   const selection = {
     hasKey: (key: ByteString) => contains(visitor.interval, key),
     keysOnly: query.keysOnly,

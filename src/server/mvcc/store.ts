@@ -70,6 +70,7 @@ import type {
   KvWriter,
   LastChange,
   LeaseDirectory,
+  RangeReader,
 } from "./types.ts";
 import { type WatchSource, watchSourceOf } from "./watch-events.ts";
 
@@ -101,7 +102,7 @@ export interface StoreOptions {
    * it only yields to the event loop.
    */
   readonly pauseCompaction?: CompactorOptions["pause"];
-  /** Maximum number of records per compaction batch. It can only lower the default. */
+  /** Maximum number of records per compaction batch. It can only lower the built-in limit. */
   readonly compactionBatchRecordsMax?: number | undefined;
   readonly compactionObserver?: CompactionObserver | undefined;
   /** Times compactions and hashes. Without a clock, they take no time. */
@@ -255,11 +256,27 @@ export class Store implements KvReader, KvWriter {
 
   range(request: RangeRequest, isCounted = true, loadedBytesMax?: number): MaybePromise<RangeResponse> {
     if (request.revision > 0) assertReadable(request.revision, this);
+    return this.#range(request, isCounted, loadedBytesMax);
+  }
+
+  /** Reads at a revision from `intactRevision` on. Such a revision may be compacted, with its removal still waiting for a save. */
+  get intact(): RangeReader {
+    return {
+      isInMemory: this.isInMemory,
+      range: (request, isCounted = true, loadedBytesMax) => {
+        assertReadable(request.revision, { ...this.#window(), compactRevision: this.intactRevision });
+        return this.#range(request, isCounted, loadedBytesMax);
+      },
+    };
+  }
+
+  #range(request: RangeRequest, isCounted: boolean, loadedBytesMax?: number): MaybePromise<RangeResponse> {
     this.operations.ranges.value++;
     const { loader } = this;
+    const pinnedRevision = request.revision > 0 ? Math.min(request.revision, this.#compactRevision) : undefined;
     return this.#remainingCounts.read(request, this.#currentRevision, isCounted, (mustCount, onSelected) =>
       loader === undefined
-        ? this.#readSliced(readRange(this.#engine, request, this.#currentRevision, mustCount, onSelected))
+        ? this.#readSliced(readRange(this.#engine, request, this.#currentRevision, mustCount, onSelected), pinnedRevision)
         : this.#rangeAsync(loader, request, mustCount, loadedBytesMax, onSelected),
     );
   }
@@ -543,14 +560,14 @@ export class Store implements KvReader, KvWriter {
    * Runs a read of in-memory data, yielding to the event loop if it takes long. Later compactions wait until
    * the read ends, so that they cannot remove records that it needs.
    */
-  #readSliced<T>(steps: Steps<T, unknown>): MaybePromise<T> {
+  #readSliced<T>(steps: Steps<T, unknown>, pinnedRevision = this.#compactRevision): MaybePromise<T> {
     const epoch = this.#epoch;
     const result = runSliced(steps, async () => {
       this.#readQueue = this.#readQueue.then(this.#yieldControl);
       await this.#readQueue;
       if (epoch !== this.#epoch) throw new RequestError("leaderChanged");
     });
-    return result instanceof Promise ? result.finally(this.#compactor.pin(this.#compactRevision)) : result;
+    return result instanceof Promise ? result.finally(this.#compactor.pin(pinnedRevision)) : result;
   }
 
   *#deleteRange(request: DeleteRangeRequest, previousBytesMax: number): WriteSteps<DeleteRangeResponse> {

@@ -106,6 +106,8 @@ export interface KvReader {
   storedBytes(): number;
 }
 
+export type RangeReader = Pick<KvReader, "isInMemory" | "range">;
+
 /**
  * The write operations of the key-value store. The state machine calls them in Raft log order. Writes are
  * deterministic: every member makes the same changes and rejects the same requests.

@@ -4,6 +4,7 @@
  * "Commit times" in state/DESIGN.md.
  */
 
+import type { TimeRow } from "../../history/change-files/index.ts";
 import { grpcCode, StatusError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 
@@ -52,6 +53,8 @@ export type CommitTimeReader = Pick<CommitTimes, "earliestTimeMs" | "timeOf" | "
  * among a row and the earlier rows that are still in the table, and `revisionAt` rejects the times that are ambiguous.
  */
 export class CommitTimes {
+  /** Called at each compaction with the rows up to the compact revision. They have the times that the stamps of those revisions have. */
+  onCompact: ((rows: readonly TimeRow[]) => void) | undefined = undefined;
   readonly #store: { readonly currentRevision: number; readonly compactRevision: number };
   #revisions: number[] = [];
   #reportedMs: number[] = [];
@@ -87,7 +90,11 @@ export class CommitTimes {
    * is corrected, because a stamp would otherwise keep a time in the future for good.
    */
   get latestTimeMs(): number | undefined {
-    return this.size === 0 ? undefined : ignoreSmallStep(this.#timesMs.at(-1)!, this.#reportedMs.at(-1)!);
+    return this.size === 0 ? undefined : this.#stampTimeOf(this.size - 1);
+  }
+
+  #stampTimeOf(row: number): number {
+    return ignoreSmallStep(this.#timesMs[row]!, this.#reportedMs[row]!);
   }
 
   /** Returns the commit time of a revision, or undefined if it is unknown or the revision is not readable. */
@@ -132,7 +139,9 @@ export class CommitTimes {
    * Drops the recorded commit times of revisions that have been compacted. Call this after each compaction.
    */
   compact(): void {
-    this.#drop(countUpTo(this.#revisions, this.#store.compactRevision) - 1);
+    const count = countUpTo(this.#revisions, this.#store.compactRevision);
+    this.onCompact?.(this.#revisions.slice(0, count).map((revision, row) => [revision, this.#stampTimeOf(row)]));
+    this.#drop(count - 1);
   }
 
   /** Encodes the (revision, commit time) pairs from index `from` up to, but not including, index `to`. */

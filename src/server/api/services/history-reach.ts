@@ -97,7 +97,7 @@ export class HistoryReach {
   async #gap(): Promise<Gap> {
     const { changeLog, commitTimes } = this.#node;
     const to = this.#revision;
-    await changeLog.waitUntilSaved();
+    await changeLog.open();
     // Nobody can read these changes any more, so the grant is not the reason.
     if (to <= changeLog.startRevision) return changeLog.gapAround(to);
     const toTimeMs = commitTimes.timeOf(to) ?? (await changeLog.timesOf([to]))[0] ?? 0;

@@ -14,6 +14,7 @@ import {
   readPastRange,
   recordsOf,
 } from "../../change-log/index.ts";
+import type { RangeReader } from "../../mvcc/index.ts";
 import { isAnonymous } from "../origin.ts";
 import type { CallContext } from "../transport/transport.ts";
 import { HistoryReach } from "./history-reach.ts";
@@ -136,7 +137,7 @@ export async function readRangeAt(request: HistoryCall, query: PastRangeQuery): 
   if (revision === 0 || revision >= kv.compactRevision) {
     // A read of only the keys would drop their stamps.
     const range = createRangeRequest({ key, rangeEnd, revision, limit: query.limit || KEYS_MAX });
-    const response = await readFromStore(request, range).catch((error: RequestError) => {
+    const response = await readFromStore(request, range, kv).catch((error: RequestError) => {
       if (error.code !== "compacted") throw error;
     });
     if (response !== undefined) {
@@ -145,26 +146,15 @@ export async function readRangeAt(request: HistoryCall, query: PastRangeQuery): 
       return { records, more: response.more, count: response.count };
     }
   }
-  const readOldest = async (range: RangeRequest) => {
-    for (;;) {
-      const { compactRevision } = kv;
-      try {
-        const response = await readFromStore(request, { ...range, revision: compactRevision });
-        return { response, revision: compactRevision };
-      } catch (error) {
-        // The read may have waited for memory, and another compaction has then overtaken it.
-        if (kv.compactRevision === compactRevision) throw error;
-      }
-    }
-  };
-  return await readPastRange({ changeLog, readOldest, pause: () => pause(request) }, query);
+  const readStore = (range: RangeRequest) => readFromStore(request, range, kv.intact);
+  return await readPastRange({ changeLog, readStore, pause: () => pause(request) }, query);
 }
 
 /** Reads the first keys of a range, as many as fit in a page. */
-async function readFromStore({ operations, call, config, memory }: HistoryCall, range: RangeRequest) {
+async function readFromStore({ operations, call, config, memory }: HistoryCall, range: RangeRequest, kv: RangeReader) {
   const context = { node: operations.node, config, memory };
   for (let limit = Math.min(range.limit, KEYS_MAX); ; limit = Math.ceil(limit / LIMIT_DIVISOR)) {
-    const response = await readChunk({ ...range, limit }, true, call, context);
+    const response = await readChunk({ ...range, limit }, true, call, context, kv);
     if (response === undefined) continue;
     let sizeBytes = 0;
     const kvs = response.kvs.filter(({ key, value }) => {

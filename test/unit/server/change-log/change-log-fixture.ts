@@ -1,7 +1,7 @@
 /** A scripted cluster with the change log turned on, and a model against which its queries are checked. */
 
 import assert from "node:assert/strict";
-import { createRangeRequest, type RequestOp } from "../../../../src/codec/index.ts";
+import type { RangeRequest, RequestOp } from "../../../../src/codec/index.ts";
 import type {
   ChangeLogSettings,
   ChangeRecord,
@@ -288,19 +288,20 @@ export class ChangeLogFixture {
       assert.deepEqual(await this.checkedGaps(member, { isOldestFirst }), []);
   }
 
+  /** Reads one page of a past range. */
+  readPast({ node }: ScriptedMember, given: Partial<PastRangeQuery> & { revision: number }) {
+    const readStore = async (request: RangeRequest) => await node.kv.intact.range(request);
+    const context = { changeLog: node.changeLog, readStore, pause: async () => {} };
+    return readPastRange(context, { ...allKeys, limit: 0, keysOnly: false, isCounted: true, ...given });
+  }
+
   /** Checks every page of a past range against the model. Rejects with MissingChangesError if the member does. */
-  async assertPastRange({ node }: ScriptedMember, given: Partial<PastRangeQuery> & { revision: number }) {
+  async assertPastRange(member: ScriptedMember, given: Partial<PastRangeQuery> & { revision: number }) {
     const query = { ...allKeys, limit: 0, keysOnly: false, isCounted: true, ...given };
-    const { kv, changeLog } = node;
-    const readOldest = async (request = createRangeRequest({})) => {
-      const revision = kv.compactRevision;
-      return { response: await kv.range({ ...request, revision }), revision };
-    };
-    const context = { changeLog, readOldest, pause: async () => {} };
     const expected = this.model.rangeAt(query, query.revision);
     const records: ChangeRecord[] = [];
     for (let key = query.key; ; key = keyAfter(records.at(-1)!.key)) {
-      const page = await this.cluster.settle(readPastRange(context, { ...query, key }), 120_000);
+      const page = await this.cluster.settle(this.readPast(member, { ...query, key }), 120_000);
       assert.equal(page.count, query.isCounted ? expected.length - records.length : -1);
       records.push(...page.records);
       if (!page.more) break;

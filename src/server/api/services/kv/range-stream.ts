@@ -6,7 +6,7 @@
 import { encodeRangeStreamResponse, type RangeRequest, type RangeResponse } from "../../../../codec/index.ts";
 import { assert } from "../../../../lib/assert.ts";
 import { keyAfter } from "../../../../lib/bytes.ts";
-import { assertValidRangeStream } from "../../../mvcc/index.ts";
+import { assertValidRangeStream, type RangeReader } from "../../../mvcc/index.ts";
 import type { MaybePromise } from "../../../util/maybe-promise.ts";
 import type { Cancellable } from "../../../util/wait-list.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
@@ -136,15 +136,16 @@ export function readChunk(
   isCounted: boolean,
   call: Cancellable,
   { node, config, memory }: Pick<ServiceContext, "node" | "config" | "memory">,
+  kv: RangeReader = node.kv,
 ): MaybePromise<RangeResponse | undefined> {
-  if (node.kv.isInMemory) return node.kv.range(request, isCounted);
+  if (kv.isInMemory) return kv.range(request, isCounted);
   return readFromDisk(memory, {
     call,
     keyCount: unseenKeys(request),
     valueBytesMax: config.requestSizeBytesMax,
     // A single key is read whatever its size.
     read: (loadedBytesMax) =>
-      node.kv.range(request, isCounted, request.limit === 1 ? undefined : loadedBytesMax),
+      kv.range(request, isCounted, request.limit === 1 ? undefined : loadedBytesMax),
   });
 }
 
