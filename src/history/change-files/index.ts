@@ -27,6 +27,13 @@ export {
 } from "./retention.ts";
 export { isInRunUpTo, isRepeatedRoutine, RunEnds } from "./run-ends.ts";
 export { Thinner } from "./thinner.ts";
-export { newThinnable } from "./thinning-rule.ts";
+export {
+  mayBeInner,
+  newThinnable,
+  type Successor,
+  successorBefore,
+  ThinningPass,
+  type Threshold,
+} from "./thinning-rule.ts";
 export type { ChangeRecord, ChangeStamp, Gap, Interval, Loss, Span, StoredChange, TimeRow } from "./types.ts";
 export { largestPrefixes } from "./usage.ts";

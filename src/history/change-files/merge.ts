@@ -31,14 +31,19 @@ export class ReplacedInputError extends Error {}
  * Returns undefined if there are none.
  *
  * @param periodMsMax - The longest period that the result may cover. A file expires as a whole.
+ * @param sizeBytesMax - The largest size of the inputs on disk. They are deleted only after the result has been added.
  */
-export function chooseMerge(files: readonly ChangeFile[], periodMsMax: number): ChangeFile[] | undefined {
+export function chooseMerge(
+  files: readonly ChangeFile[],
+  periodMsMax: number,
+  sizeBytesMax = Number.POSITIVE_INFINITY,
+): ChangeFile[] | undefined {
   const earlier = files.findLast(({ format }) => format < FILE_FORMAT);
   if (earlier !== undefined) return [earlier];
   for (let start = 0; start < files.length; start++) {
     const inputs: ChangeFile[] = [];
     for (const file of files.slice(start, start + INPUTS)) {
-      if (!fitsInOneFile([...inputs, file], periodMsMax)) break;
+      if (!fitsInOneFile([...inputs, file], periodMsMax, sizeBytesMax)) break;
       inputs.push(file);
     }
     const canGrow = inputs.length < INPUTS && start + inputs.length === files.length;
@@ -50,7 +55,7 @@ export function chooseMerge(files: readonly ChangeFile[], periodMsMax: number): 
   return undefined;
 }
 
-function fitsInOneFile(files: readonly ChangeFile[], periodMsMax: number): boolean {
+function fitsInOneFile(files: readonly ChangeFile[], periodMsMax: number, sizeBytesMax: number): boolean {
   const continues = (file: ChangeFile, before: ChangeFile | undefined): boolean =>
     before === undefined ||
     (file.from > before.from && file.from <= before.to + 1 && file.timelineId === before.timelineId);
@@ -59,6 +64,7 @@ function fitsInOneFile(files: readonly ChangeFile[], periodMsMax: number): boole
     files.every((file, index) => continues(file, files[index - 1])) &&
     sumOf(files.map(({ changeCount, lossCount }) => changeCount + lossCount)) <= MERGED_CHANGES_MAX &&
     sumOf(files.map(({ rawBytes }) => rawBytes)) <= MERGED_RAW_BYTES_MAX &&
+    sumOf(files.map(({ sizeBytes }) => sizeBytes)) <= sizeBytesMax &&
     Math.max(...endsMs) - Math.min(...endsMs) <= periodMsMax
   );
 }

@@ -15,6 +15,7 @@ import {
   followsInnerVersion,
   mayBeInner,
   newThinnable,
+  RANK_MAX,
   type Successor,
   type Thinnable,
   ThinningPass,
@@ -100,6 +101,14 @@ export class Thinner {
       this.#lastFailure = reason;
     }
     return true;
+  }
+
+  /**
+   * Returns what a file that is added above the size limit should leave out. The rank rises until the log stops growing.
+   * @param backlog - How far this thinner lags behind. From 1 on, the result covers all ranks.
+   */
+  thresholdForNewFile(backlog: number): Threshold {
+    return { rank: Math.floor(backlog * RANK_MAX), hasEarly: this.#hasEarly };
   }
 
   #choose(

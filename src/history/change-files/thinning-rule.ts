@@ -9,8 +9,16 @@
  */
 
 import { EMPTY } from "../../lib/bytes.ts";
-import { earlierPutCountOf, isUnchanged, overwriteCountOf, ROUTINE_OVERWRITES } from "../index.ts";
+import {
+  earlierPutCountOf,
+  isUnchanged,
+  overwriteCountOf,
+  ROUTINE_OVERWRITES,
+  streakOf,
+  unchangedStreakAfter,
+} from "../index.ts";
 import { isSameVersion } from "./block.ts";
+import { isInRunUpTo } from "./run-ends.ts";
 import type { ChangeRecord, StoredChange } from "./types.ts";
 
 /** Each is a multiple of the one before. A version that was current at a multiple of the last one is never dropped. */
@@ -19,6 +27,8 @@ const SAMPLE_INTERVALS_MS = [1_000, 10_000, 60_000, 600_000, 3_600_000];
 const BRIEF_MS = 50;
 /** Added to the rank of a version from before its key was busy. Each rank stands for a factor of 8. */
 const EARLY_RANKS = 2;
+/** The rank of an early version of one byte that stands for the longest time. */
+export const RANK_MAX = 13;
 
 /** What thinning has to know about the change that replaced a version. */
 export interface Successor {
@@ -47,6 +57,26 @@ export function followsInnerVersion(successor: Successor): boolean {
 /** Returns whether a version can be an inner one, as far as that is known without its successor. */
 export function mayBeInner(version: ChangeRecord): boolean {
   return overwritesOf(version) >= 1;
+}
+
+/**
+ * Infers the successor of a version from a later version of its key. Returns undefined unless all puts between the two are of one kind
+ * and one run. The result has the later time, which can only raise the rank.
+ */
+export function successorBefore(
+  later: ChangeRecord | undefined,
+  version: ChangeRecord,
+): Successor | undefined {
+  if (later === undefined || later.version <= version.version || !isInRunUpTo(version, later))
+    return undefined;
+  const isOfOneKind =
+    isUnchanged(later) === isUnchanged(version) &&
+    overwritesOf(later) - overwritesOf(version) === later.version - version.version;
+  if (!isOfOneKind) return undefined;
+  const streak = isUnchanged(version)
+    ? unchangedStreakAfter(version)
+    : streakOf(overwritesOf(version) + 1, earlierPutCountOf(version.streak) + 1);
+  return { streak, stamp: later.stamp };
 }
 
 /** Unchanged puts are ranked as if they were a run. */
@@ -89,6 +119,24 @@ export class ThinningPass {
       return { ...version, value: EMPTY, isThinned: true };
     addTo(this.remaining, overwrites, rank, version.value.length);
     return version;
+  }
+
+  /**
+   * Thins consecutive changes of one key.
+   * @param successor - What has replaced the last of them, if that is known.
+   */
+  thinChanges(changes: readonly StoredChange[], successor: Successor | undefined): StoredChange[] {
+    const thinned: StoredChange[] = [];
+    for (const [index, { record, previous }] of changes.entries()) {
+      const before = thinned.at(-1)?.record;
+      const next = changes[index + 1];
+      const replacement = next && isSameVersion(record, next.previous) ? next.record : undefined;
+      thinned.push({
+        record: this.thin(record, next === undefined ? successor : replacement),
+        previous: isSameVersion(before, previous) ? before : previous && this.thin(previous, record),
+      });
+    }
+    return thinned;
   }
 }
 

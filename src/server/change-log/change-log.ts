@@ -38,12 +38,18 @@ const DISK_WAIT_MS = 10_000;
 const DISK_BYTES_PER_MS_MIN = 5_000;
 /** The space that a snapshot leaves free, plus a segment of the write-ahead log. RocksDB also needs space for two write buffers. */
 const RESERVED_BYTES = { inMemory: 48 * 1024 * 1024, onDisk: 112 * 1024 * 1024 };
-/** The save of a file waits this long for thinning, so that it neither outruns thinning nor holds up a compaction. */
-const THINNING_WAIT_MS = 1_000;
 /** The growth of the store during a save at which that save gets the most time. */
 const SAVE_BACKLOG_BYTES = 128 * 1024 * 1024;
-/** The share of the size limit by which the files exceed it when thinning gets the most time. */
-const THINNING_BACKLOG_SHARE = 1 / 4;
+/**
+ * The shares of the size limit by which the files exceed it when thinning makes its greatest effort, and when the oldest files are
+ * deleted although thinning has not finished.
+ */
+const EXCESS_SHARE = { thinning: 0.25, deletion: 0.3 };
+/**
+ * The largest content of a new file, as a share of the size limit. Previous versions can double it. A saved and a rewritten file can
+ * appear together at the greatest excess, and the log then still has less than 1.5 times its limit.
+ */
+const FILE_SIZE = { limitShare: 1 / 20, bytesMin: 64 * 1024 };
 /** How far back undo must reach for a loss not to need an operator. */
 const REACH_MS_MIN = 86_400_000;
 
@@ -87,7 +93,8 @@ export class ChangeLog implements ChangeSaver {
   #isSaveUrgent = false;
   readonly #thinner: Thinner;
   #shrinking: Promise<void> | undefined;
-  #endThinningWait: (() => void) | undefined;
+  /** The size above which files are deleted without thinning. After the limit was lowered, it falls as the log shrinks. */
+  #ceilingBytes = Number.POSITIVE_INFINITY;
   #opening: Promise<unknown> | undefined;
   #isClosed = false;
 
@@ -113,6 +120,11 @@ export class ChangeLog implements ChangeSaver {
 
   get isEnabled(): boolean {
     return this.options.settings.retentionMs > 0;
+  }
+
+  /** The size of the changes from which a save or a merge adds no more to a file. */
+  get fileBytes(): number {
+    return Math.max(FILE_SIZE.bytesMin, FILE_SIZE.limitShare * this.limits.logBytes);
   }
 
   /** The oldest revision whose changes may be kept. Revision 1 is the empty store, which has none. */
@@ -234,7 +246,6 @@ export class ChangeLog implements ChangeSaver {
     const { store } = this.state;
     if (!store.isWaitingForSave) return;
     this.#isSaveUrgent = true;
-    this.#endThinningWait?.();
     if (this.savedRevision > store.intactRevision) store.removeSaved(this.savedRevision);
     else if (isLastChance) this.#currentSave?.abort(new Error("writes need the space in the storage quota"));
   }
@@ -262,7 +273,7 @@ export class ChangeLog implements ChangeSaver {
     const { directory } = this;
     const excessBytes = () => directory.sizeBytes + addedBytes - this.limits.logBytes;
     const pause = async (): Promise<void> => {
-      await this.pause(excessBytes() / (THINNING_BACKLOG_SHARE * this.limits.logBytes + 1));
+      await this.pause(this.#thinningBacklogOf(excessBytes()));
       if ((directory.files[0]?.from ?? this.firstRevision) < this.firstRevision)
         throw new ReplacedInputError("forgotten changes have to be erased before thinning");
     };
@@ -271,20 +282,15 @@ export class ChangeLog implements ChangeSaver {
       excessBytes() > 0 &&
       (await this.#thinner.thinOneFile(excessBytes(), this.limits.addedFileBytes, pause))
     );
-    await this.#deleteOldest(filesOverLimit);
+    await this.#deleteOldest((files) => filesOverLimit(files, this.limits));
   }
 
-  /** A failure is left to the upkeep, which reports it. */
-  async #waitForThinning(): Promise<void> {
-    if (this.directory.sizeBytes <= this.limits.logBytes) return;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#endThinningWait = resolve;
-    const timer = this.options.clock.after(THINNING_WAIT_MS, resolve);
-    await Promise.race([promise, this.enforceSizeLimit().catch(() => undefined)]);
-    timer.cancel();
+  /** Returns how far thinning lags behind. The result is positive above the size limit, and 1 calls for the greatest effort. */
+  #thinningBacklogOf(excessBytes: number): number {
+    return excessBytes / (EXCESS_SHARE.thinning * this.limits.logBytes + 1);
   }
 
-  /** Updates the limits, which fall if the disk runs low, and frees the space that the store needs. */
+  /** Updates the limits, which fall if the disk runs low, and deletes the files that cannot wait for thinning. */
   async #readLimits(): Promise<void> {
     const { directory } = this;
     const { settings, paths, log } = this.options;
@@ -304,18 +310,23 @@ export class ChangeLog implements ChangeSaver {
     if (isLowered && this.limits.logBytes === 0 && !limits.isDiskFull)
       log.info("lowered the default of --change-log-max-size to fit the disk", { sizeLimitBytes });
     this.limits = limits;
-    await this.#deleteOldest(urgentFiles);
+    await this.#deleteOldest((files) => urgentFiles(files, limits));
+    const marginBytes = EXCESS_SHARE.deletion * sizeLimitBytes;
+    const loweredBytes = Math.min(this.#ceilingBytes, directory.sizeBytes + marginBytes);
+    const ceilingBytes = Math.max(sizeLimitBytes + marginBytes, loweredBytes);
+    this.#ceilingBytes = ceilingBytes;
+    const newestFileBytes = Math.max(ceilingBytes, limits.newestFileBytes);
+    await this.#deleteOldest((files) =>
+      filesOverLimit(files, { ...limits, logBytes: ceilingBytes, newestFileBytes }),
+    );
   }
 
-  async #deleteOldest(select: typeof filesOverLimit): Promise<void> {
+  async #deleteOldest(select: (files: readonly ChangeFile[]) => ChangeFile[]): Promise<void> {
     const { directory, limits } = this;
     const { log } = this.options;
     // The inputs of a merge stay in the list for a moment after its result has been added.
     const replaced = new Set(redundantFiles(directory.files.filter(directory.isReadable)));
-    const oldest = select(
-      directory.files.filter((file) => !replaced.has(file)),
-      limits,
-    );
+    const oldest = select(directory.files.filter((file) => !replaced.has(file)));
     if (oldest.length === 0) return;
     if (!this.isCutShort) {
       log.warn(
@@ -391,19 +402,23 @@ export class ChangeLog implements ChangeSaver {
       let file = fileCovering(this.files, from);
       if (file === undefined) {
         await this.#readLimits();
-        await this.#waitForThinning();
         // Meanwhile, a snapshot may have replaced the store, or the first of the revisions may have been forgotten.
         if (epoch !== state.store.epoch || from !== this.savedRevision + 1) continue;
+        const backlog = this.#thinningBacklogOf(directory.sizeBytes - this.limits.logBytes);
         file = await saveFile(state.store, directory, {
           span: { from, to: revision },
           origin: { timelineId: state.timelines.id, writtenAtMs: clock.wallMs() },
           excluded: settings.excluded,
           earlierTimeMs: fileCovering(this.files, from - 1)?.timeMsMax ?? this.start.timeOf(from - 1),
+          contentBytes: this.fileBytes,
           sizeBytesMax: this.limits.addedFileBytes,
+          threshold: backlog > 0 ? this.#thinner.thresholdForNewFile(backlog) : undefined,
           signal,
           pause,
         });
         savedBytes += file.rawBytes;
+        // The upkeep may be busy with a merge. It also reports a failure.
+        if (directory.sizeBytes > this.limits.logBytes) this.enforceSizeLimit().catch(() => undefined);
       }
       signal.throwIfAborted();
       if (epoch === state.store.epoch) this.#savedRevision = Math.min(file.to, revision);

@@ -161,7 +161,11 @@ async function readStep(context: PastRangeContext, query: PastRangeQuery, limit:
 
 async function countKeys(context: PastRangeContext, query: PastRangeQuery): Promise<number> {
   const { key, rangeEnd } = query;
-  const { response, revision } = await readClosest(context, query.revision, { key, rangeEnd, countOnly: true });
+  const { response, revision } = await readClosest(context, query.revision, {
+    key,
+    rangeEnd,
+    countOnly: true,
+  });
   let { count } = response;
   let countBeforeFile = count;
   await visitChanges(context, { ...query, keysOnly: true }, revision, {

@@ -11,7 +11,13 @@ import {
   ChangeFileWriter,
   Exclusions,
   type FileOrigin,
+  mayBeInner,
   type Span,
+  type StoredChange,
+  type Successor,
+  successorBefore,
+  ThinningPass,
+  type Threshold,
   type TimeRow,
   withSizeLimit,
 } from "../../history/change-files/index.ts";
@@ -35,6 +41,10 @@ export interface SaveOptions {
   readonly excluded: readonly ByteString[];
   /** The commit time of the revision before the span, or 0. */
   readonly earlierTimeMs: number;
+  /** The size of the keys and values from which the file ends, unless the limit on memory is lower. */
+  readonly contentBytes: number;
+  /** The values that the file leaves out, because the log is above its size limit. */
+  readonly threshold: Threshold | undefined;
   /** The size on disk above which the file is abandoned. */
   readonly sizeBytesMax: number;
   /** Lets compactions proceed immediately, even if the disk hangs. `pause` must reject from then on. */
@@ -48,14 +58,17 @@ export async function saveFile(
   directory: ChangeDirectory,
   options: SaveOptions,
 ): Promise<ChangeFile> {
-  const { span, origin, earlierTimeMs } = options;
+  const { span, origin, earlierTimeMs, threshold } = options;
   const reader = store.openChanges(span.from - 1);
   options.signal.addEventListener("abort", reader.close);
   try {
     return await directory.add(async (target) => {
       const writer = new ChangeFileWriter(withSizeLimit(target, options.sizeBytesMax));
       const pause = (): Promise<void> => options.pause(writer.rawBytes);
-      const run = new Run(store.isInMemory ? FILE_BYTES.inMemory : FILE_BYTES.onDisk);
+      const run = new Run(
+        Math.min(options.contentBytes, FILE_BYTES[store.isInMemory ? "inMemory" : "onDisk"]),
+      );
+      const output = { store, reader, writer, pause, pass: threshold && new ThinningPass(threshold) };
       const times: TimeRow[] = earlierTimeMs === 0 ? [] : [[span.from - 1, earlierTimeMs]];
       const exclusions = new Exclusions(options.excluded);
       let lastRevision = 0;
@@ -72,11 +85,11 @@ export async function saveFile(
           if (stamp?.timeMs && stamp.timeMs !== times.at(-1)?.[1]) times.push([modRevision, stamp.timeMs]);
           if (!exclusions.drops(record)) run.add(record);
           isFull ||= run.usedShare >= 1 || Math.max(times.length, exclusions.losses.length) >= FILE_RECORDS;
-          if (run.usedShare >= RUN_FACTOR) await run.writeTo(writer, reader, pause);
+          if (run.usedShare >= RUN_FACTOR) await writeRun(run.take(), output);
         }
         await pause();
       }
-      await run.writeTo(writer, reader, pause);
+      await writeRun(run.take(), output);
       await writer.finish({ from: span.from, to }, origin, times, exclusions.losses);
     });
   } finally {
@@ -109,31 +122,72 @@ class Run {
     this.#sizeBytes += record.key.length + record.value.length;
   }
 
-  /** Writes the records by key, and empties the run. Only the first record of a key needs a lookup of its previous version. */
-  async writeTo(writer: ChangeFileWriter, reader: ChangeReader, pause: () => Promise<void>): Promise<void> {
+  /** Returns the records of each key in the order of the keys, and empties the run. */
+  take(): VersionedRecord[][] {
     const groups: VersionedRecord[][] = [];
     for (const cursor = this.#records.seek(EMPTY); !cursor.isDone; cursor.advance())
       groups.push(cursor.value);
-    const firstRecords = groups.map((records) => records[0]!);
     this.#records = new SortedMap();
     this.#count = 0;
     this.#sizeBytes = 0;
-    await pause();
-    let next = 0;
-    for await (const firstChanges of reader.withPrevious(firstRecords)) {
-      for (const first of firstChanges) {
-        let { record: last, previous } = first;
-        for (const record of groups[next++]!) {
-          // If a transaction changes a key twice, both changes replace the version from before that transaction.
-          if (record.modRevision > last.modRevision) previous = last.tombstone ? undefined : last;
-          last = record;
-          const isCreation = record.createRevision === record.modRevision;
-          if (writer.add({ record, previous: isCreation ? undefined : previous }))
-            await writer.endBlock().then(pause);
-        }
-      }
-      await pause();
-    }
-    await writer.endSequence();
+    return groups;
   }
+}
+
+interface Output {
+  readonly store: Store;
+  readonly reader: ChangeReader;
+  readonly writer: ChangeFileWriter;
+  readonly pass: ThinningPass | undefined;
+  readonly pause: () => Promise<void>;
+}
+
+/** Writes the records of each key. Only the first of them needs a lookup of its previous version. */
+async function writeRun(groups: readonly VersionedRecord[][], output: Output): Promise<void> {
+  const { reader, writer, pass, pause } = output;
+  await pause();
+  const successors = pass && (await findSuccessors(groups, output));
+  let next = 0;
+  for await (const firstChanges of reader.withPrevious(groups.map((records) => records[0]!))) {
+    for (const { previous } of firstChanges) {
+      const records = groups[next++]!;
+      const changes = changesOf(records, previous);
+      for (const change of pass?.thinChanges(changes, successors?.get(records.at(-1)!)) ?? changes)
+        if (writer.add(change)) await writer.endBlock().then(pause);
+    }
+    await pause();
+  }
+  await writer.endSequence();
+}
+
+/** Pairs the consecutive records of one key with the versions that they replaced. */
+function changesOf(
+  records: readonly VersionedRecord[],
+  firstPrevious: StoredChange["previous"],
+): StoredChange[] {
+  let last = records[0]!;
+  let previous = firstPrevious;
+  return records.map((record) => {
+    // If a transaction changes a key twice, both changes replace the version from before that transaction.
+    if (record.modRevision > last.modRevision) previous = last.tombstone ? undefined : last;
+    last = record;
+    return { record, previous: record.createRevision === record.modRevision ? undefined : previous };
+  });
+}
+
+/**
+ * Finds out what has replaced the last record of each key, as far as the key's current version shows that. A job with many keys has
+ * only one record per key in a file, and could otherwise not be thinned.
+ */
+async function findSuccessors(
+  groups: readonly VersionedRecord[][],
+  { store, reader, pause }: Output,
+): Promise<Map<VersionedRecord, Successor | undefined>> {
+  const successors = new Map<VersionedRecord, Successor | undefined>();
+  const lastRecords = groups.map((records) => records.at(-1)!).filter(mayBeInner);
+  for await (const pairs of reader.withLater(lastRecords, store.currentRevision)) {
+    for (const [record, later] of pairs) successors.set(record, successorBefore(later, record));
+    await pause();
+  }
+  return successors;
 }

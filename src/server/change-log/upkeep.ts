@@ -177,7 +177,7 @@ export class Upkeep {
     const endMs = clock.nowMs() + ROUND_MS;
     while (clock.nowMs() < endMs && this.#timer !== undefined && !changeLog.keyEraser.isPending) {
       const readable = changeLog.files.filter(changeLog.directory.isReadable);
-      const inputs = chooseMerge(readable, MERGED_PERIOD_SHARE * settings.retentionMs);
+      const inputs = chooseMerge(readable, MERGED_PERIOD_SHARE * settings.retentionMs, changeLog.fileBytes);
       const from = inputs?.[0]?.from;
       if (inputs === undefined || from === undefined || changeLog.limits.isDiskFull) return;
       if (inputs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) > changeLog.limits.addedFileBytes) return;

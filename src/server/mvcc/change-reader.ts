@@ -80,17 +80,37 @@ export class ChangeReader {
   }
 
   /** Yields the records in their order, each with its previous version. The batches are limited by memory. */
-  async *withPrevious(records: RecordPage): AsyncGenerator<StoredChange[], void> {
+  withPrevious(records: RecordPage): AsyncGenerator<StoredChange[], void> {
+    return this.#lookUp(records, previousRevisionOf, (record, previous) => ({ record, previous }));
+  }
+
+  /** Yields the records in their order, each with the version that its key has at `revision`. */
+  withLater(
+    records: RecordPage,
+    revision: number,
+  ): AsyncGenerator<[VersionedRecord, VersionedRecord | undefined][], void> {
+    return this.#lookUp(
+      records,
+      () => revision,
+      (record, later) => [record, later],
+    );
+  }
+
+  async *#lookUp<T>(
+    records: RecordPage,
+    revisionOf: (record: VersionedRecord) => number | undefined,
+    pair: (record: VersionedRecord, found: VersionedRecord | undefined) => T,
+  ): AsyncGenerator<T[], void> {
     const { loader } = this.#engine;
     for (let start = 0; start < records.length;) {
       const page = records.slice(start, start + PAGE_RECORDS);
-      const loaded = loader && (await viewOf(loader, page, previousRevisionOf));
+      const loaded = loader && (await viewOf(loader, page, revisionOf));
       this.#assertCurrent();
       const view = loaded?.view ?? this.#engine;
       const count = loaded?.count ?? page.length;
       yield page.slice(0, count).map((record) => {
-        const revision = previousRevisionOf(record);
-        return { record, previous: revision === undefined ? undefined : view.at(record.key, revision) };
+        const revision = revisionOf(record);
+        return pair(record, revision === undefined ? undefined : view.at(record.key, revision));
       });
       start += count;
     }

@@ -273,10 +273,14 @@ export class Store implements KvReader, KvWriter {
   #range(request: RangeRequest, isCounted: boolean, loadedBytesMax?: number): MaybePromise<RangeResponse> {
     this.operations.ranges.value++;
     const { loader } = this;
-    const pinnedRevision = request.revision > 0 ? Math.min(request.revision, this.#compactRevision) : undefined;
+    const pinnedRevision =
+      request.revision > 0 ? Math.min(request.revision, this.#compactRevision) : undefined;
     return this.#remainingCounts.read(request, this.#currentRevision, isCounted, (mustCount, onSelected) =>
       loader === undefined
-        ? this.#readSliced(readRange(this.#engine, request, this.#currentRevision, mustCount, onSelected), pinnedRevision)
+        ? this.#readSliced(
+            readRange(this.#engine, request, this.#currentRevision, mustCount, onSelected),
+            pinnedRevision,
+          )
         : this.#rangeAsync(loader, request, mustCount, loadedBytesMax, onSelected),
     );
   }

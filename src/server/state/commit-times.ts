@@ -140,7 +140,9 @@ export class CommitTimes {
    */
   compact(): void {
     const count = countUpTo(this.#revisions, this.#store.compactRevision);
-    this.onCompact?.(this.#revisions.slice(0, count).map((revision, row) => [revision, this.#stampTimeOf(row)]));
+    this.onCompact?.(
+      this.#revisions.slice(0, count).map((revision, row) => [revision, this.#stampTimeOf(row)]),
+    );
     this.#drop(count - 1);
   }
 

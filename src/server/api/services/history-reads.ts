@@ -151,7 +151,11 @@ export async function readRangeAt(request: HistoryCall, query: PastRangeQuery): 
 }
 
 /** Reads the first keys of a range, as many as fit in a page. */
-async function readFromStore({ operations, call, config, memory }: HistoryCall, range: RangeRequest, kv: RangeReader) {
+async function readFromStore(
+  { operations, call, config, memory }: HistoryCall,
+  range: RangeRequest,
+  kv: RangeReader,
+) {
   const context = { node: operations.node, config, memory };
   for (let limit = Math.min(range.limit, KEYS_MAX); ; limit = Math.ceil(limit / LIMIT_DIVISOR)) {
     const response = await readChunk({ ...range, limit }, true, call, context, kv);

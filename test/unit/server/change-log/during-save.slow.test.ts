@@ -79,7 +79,11 @@ for (const engine of engines) {
       const { revision, cluster } = fixture;
       await fixture.put("secret", "new");
       await fixture.forget(fixture.revision, ["secret"]);
-      const reading = fixture.readPast(cluster.leader, { key: fromUtf8("secret"), rangeEnd: EMPTY, revision });
+      const reading = fixture.readPast(cluster.leader, {
+        key: fromUtf8("secret"),
+        rangeEnd: EMPTY,
+        revision,
+      });
       await cluster.pass(100);
       release();
       const { records } = await cluster.settle(reading);

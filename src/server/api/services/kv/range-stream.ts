@@ -144,8 +144,7 @@ export function readChunk(
     keyCount: unseenKeys(request),
     valueBytesMax: config.requestSizeBytesMax,
     // A single key is read whatever its size.
-    read: (loadedBytesMax) =>
-      kv.range(request, isCounted, request.limit === 1 ? undefined : loadedBytesMax),
+    read: (loadedBytesMax) => kv.range(request, isCounted, request.limit === 1 ? undefined : loadedBytesMax),
   });
 }
 
