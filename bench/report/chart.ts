@@ -23,14 +23,14 @@ const panels: Readonly<Record<string, readonly Figure[]>> = {
   "Lower is better": [
     ["Median get, 1 client", "production-range", 1, "p50"],
     ["Median get on a follower, 1 ms between members", "zones-range", 1, "p50"],
-    ["Median put, 1 client", "production-put", 1, "p50"],
+    ["Median put without compactions, 1 client", "production-put", 1, "p50"],
     ["Memory of a member after 100,000 puts", "footprint", 100, "memory"],
   ],
   "Higher is better": [
     ["Gets, 10 clients", "production-range", 10, "throughput"],
     ["Gets, 100 clients", "production-range", 100, "throughput"],
-    ["Puts, 10 clients", "production-put", 10, "throughput"],
-    ["Puts, 100 clients", "production-put", 100, "throughput"],
+    ["Puts in a steady state with compactions, 100 clients", "production-put-rounds", 100, "throughput"],
+    ["Puts without compactions, 100 clients", "production-put", 100, "throughput"],
   ],
 };
 

@@ -11,10 +11,11 @@ const methodOf = ({ warmUpSeconds, groups, repeat, seconds }: Conditions): strin
 
 \`npm run bench -- --write\` generates this file from the [raw results](benchmarks.jsonl) of one run. [bench/README.md](../../bench/README.md) has the details.
 
-- Each new server gets ${warmUpSeconds} s of load as a warm-up, except in the rows about a new cluster and in the last two tables.
+- Each new server gets ${warmUpSeconds} s of load as a warm-up, except in the rows about a new cluster and in the sections
+  "${sections.bulk[0]}" and "${sections.store[0]}".
 - The servers then take turns in slices of about 100 ms, in random order, on connections that stay open. A row has ${groups} groups of slices,
   with ${seconds} s per server in each. Work that cannot be sliced has ${repeat} alternating runs instead: etcd's generator, the Kubernetes mix,
-  watches, large puts to one member, and long operations. Work that a server defers, such as the archiver's, can fall into the other's slice.
+  puts with compactions, watches, large puts to one member, and long operations. Work that a server defers, such as the archiver's, can fall into the other's slice.
 - Workloads that repeat another row's finding are left out, including some that MetaStore loses. \`--only\` runs them.
 - Values are means over the groups or runs. A **ratio** divides the two values to its left, and its range over the groups or runs is in
   parentheses. The range does not include the difference between two starts of the same server, which can reach 10 %.
@@ -23,7 +24,7 @@ const methodOf = ({ warmUpSeconds, groups, repeat, seconds }: Conditions): strin
 - Unless stated otherwise, a row uses one member, MetaStore's default memory engine, gRPC without TLS, linearizable reads, and 10,000 keys with
   256-byte values. Both servers sync their log before they acknowledge a write.
 - Outside the production cluster, both servers get \`${QUOTA_FLAGS.join(" ")}\`, and MetaStore runs with a probe that samples its event loop
-  (except in the last table). etcd logs less than by default, and serves HTTP on a separate port. Other settings are the defaults.
+  (except in "${sections.store[0]}"). etcd logs less than by default, and serves HTTP on a separate port. Other settings are the defaults.
 `;
 
 const sections: Readonly<Record<Row["section"], readonly [title: string, description: string]>> = {
@@ -35,8 +36,11 @@ its archiver, which encrypts to a directory every second. etcd has neither. Ther
 
 Each client has one request in flight. Clients are spread over all members, and a single client sends to each member in turn. Up to 20 clients
 share a connection, except in the rows of 1,000 connections. Connecting is not measured. CPU and memory exclude the archiver. Peak memory
-includes the warm-up and the rows above. Without compactions, memory rises with the number of puts. The row with compactions shows the steady
-state: a new cluster compacts after every 10,000 puts, which needs the root role.`,
+includes the warm-up and the rows above.
+
+**The row with compactions is the headline for puts,** because it shows the steady state. It has a cluster of its own and a user with the root
+role. A physical compaction starts every 10,000 puts, and runs while the puts continue. If it outlasts the next 10,000 puts, the clients wait for
+it. Without compactions, memory rises with the number of puts.`,
   ],
   zones: [
     "With 1 ms between the members",
@@ -66,7 +70,7 @@ of rounds. Throughput and latency are those of the updates, and CPU is that of t
   small: [
     "Small values",
     `All watchers watch one key, and each delivered event counts as a request. The JSON gateway uses persistent HTTP/1.1 connections.
-Only the rows with compactions, after every 10,000 puts, reach a steady state of memory.`,
+Only the rows with compactions reach a steady state. They compact during the puts, as the production cluster does.`,
   ],
   large: [
     "Large values",
@@ -76,9 +80,7 @@ Only the rows with compactions, after every 10,000 puts, reach a steady state of
     "Small reads during long operations",
     `A client sends 1,000 gets per second while another lists all 100,000 keys in one request, downloads a backup, or compacts away 30,000
 old versions. The latencies are those of the gets. Time and CPU are per long operation, and CPU includes the gets. A
-short compaction overlaps few gets, so its p99 is close to the maximum.
-
-On RocksDB, a compaction is slow by design. It pauses nine times as long as it works, to leave the time to requests.`,
+short compaction overlaps few gets, so its p99 is close to the maximum.`,
   ],
   bulk: [
     "Operations on many keys",

@@ -13,6 +13,9 @@ export interface Timing {
 }
 
 const HEADING = "## Every feature through each interface";
+/** The end of the report's list of losses. The losses of the features come directly before it. */
+const AFTER_LOSSES = "## Method";
+const LOSSES_HEADING = "### In the table of features";
 
 export function featureTable(
   features: readonly Feature[],
@@ -62,6 +65,46 @@ ${table.join("\n")}
 export const featureSectionOf = (report: string): string =>
   report.includes(HEADING) ? report.slice(report.indexOf(HEADING)) : "";
 
-/** Returns the report with this section in place of its table of features. */
-export const withFeatureSection = (report: string, section: string): string =>
-  `${`${report.split(HEADING)[0]!.trimEnd()}\n\n${section}`.trimEnd()}\n`;
+/** Returns the report with this section in place of its table of features, and with that table's losses in its list of losses. */
+export function withFeatureSection(report: string, section: string): string {
+  const earlierLosses = new RegExp(`(?:${LOSSES_HEADING}\\n.*?)?(?=${AFTER_LOSSES}\\n)`, "s");
+  const losses = lossLines(section)
+    .map((line) => `${line}\n`)
+    .join("");
+  const rest = report.split(HEADING)[0]!.replace(earlierLosses, () => losses);
+  return `${`${rest.trimEnd()}\n\n${section}`.trimEnd()}\n`;
+}
+
+/**
+ * Lists every feature that is slower than its peer on etcd, or that failed. The table is the only record of its run, so this reads
+ * the cells that `featureTable` has written.
+ */
+function lossLines(section: string): string[] {
+  const [head, , ...rows] = (section.match(/^\|.*/gm) ?? []).map((line) =>
+    line
+      .split("|")
+      .slice(1, -1)
+      .map((cell) => cell.trim()),
+  );
+  if (head === undefined) return [];
+  const names = rows.map(([name]) => name);
+  const compared = rows.filter(([, peer]) => peer !== "-" && !names.includes(peer));
+  const losses = compared.flatMap((cells) => {
+    const parts = head.flatMap((title, column) => {
+      if (title !== "ratio") return [];
+      const [size, ratios] = [head[column - 1]!.replace(", ms", ""), cells[column]!];
+      if (cells[column - 1] === "failed") return [`failed with ${size}`];
+      return ratios.split(" / ").some((ratio) => Number(ratio) > 1) ? [`${ratios} with ${size}`] : [];
+    });
+    return parts.length === 0 ? [] : [`- **${cells[0]}** (${cells[1]}): ${parts.join(", ")}`];
+  });
+  return [
+    LOSSES_HEADING,
+    "",
+    `MetaStore is slower in ${losses.length} of the ${compared.length} [features](#every-feature-through-each-interface) that have a peer on etcd.`,
+    "Each pair is the time of the **memory engine / RocksDB**, divided by that of the peer.",
+    "",
+    ...losses,
+    "",
+  ];
+}

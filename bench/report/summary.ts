@@ -36,7 +36,7 @@ export function lossLines(run: Run): string[] {
   return [
     "## Where MetaStore loses",
     "",
-    `MetaStore is worse than etcd on at least one measure in ${losing.length} of the ${rows.length} rows of this report, and in ${others.length} of them on a measure other than memory.`,
+    `MetaStore is worse than etcd on at least one measure in ${losing.length} of the ${rows.length} rows of the workloads, and in ${others.length} of them on a measure other than memory.`,
     "All of them are listed here, however small the margin. A dagger (†) marks a loss that did not occur in every repetition.",
     "",
     ...others.map((row) => `- **${nameOf(row)}**: ${lossesOf(row).map(lossText).join(", ")}`),

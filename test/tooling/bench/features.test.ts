@@ -39,6 +39,30 @@ describe("The table of features", () => {
     assert.equal(withFeatureSection("# New\n", featureSectionOf(report)), `# New\n\n${second}`);
   });
 
+  it("adds the features that are slower than their peers on etcd to the list of losses, in place of earlier ones", () => {
+    const host = { date: "2027-01-01", commit: "abc", cores: 2, machine: "a host", versions: "Node" };
+    const rows = [
+      feature,
+      { ...feature, name: "get" },
+      { name: "undo", ours: "", beside: "get", count: 1 },
+    ] as const;
+    const sectionWith = (slow: string) => {
+      const timings = rows.map(({ name }) => {
+        const ms = [10, name === slow || name === "undo" ? 60 : 20] as const;
+        return { name, keys: 100, ms, baseMs: [20, 20] as const };
+      });
+      return featureSection(host, featureTable(rows, [100, 200], timings));
+    };
+    const rest = "## Where MetaStore loses\n\n- **put**: slow\n\n## Method\n\nText\n";
+    const report = withFeatureSection(withFeatureSection(rest, sectionWith("list")), sectionWith("get"));
+    const losses = report.slice(0, report.indexOf("## Method"));
+    assert.deepEqual(losses.match(/^- .*/gm), [
+      "- **put**: slow",
+      "- **get** (etcdctl): 0.50 / 3.00 with 100 keys",
+    ]);
+    assert.match(losses, /slower in 1 of the 2 /);
+  });
+
   it("rejects a line that fails or has too few results", async function () {
     skipIf(this, process.platform !== "linux" && "requires Linux");
     const member = { pid: process.pid, folder: tmpdir() };

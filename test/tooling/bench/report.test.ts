@@ -108,7 +108,7 @@ describe("The benchmark report", () => {
   });
 
   it("has a chart of production figures only, whose bars are proportional to the values", () => {
-    const production = resultOf({ workload: "production-put", members: 3 }, { perSecond: 2_000 });
+    const production = resultOf({ workload: "production-put-rounds", members: 3 }, { perSecond: 2_000 });
     const chart = chartOf(runOf(production, resultOf({}, { perSecond: 3_000 })));
     const bars = [...chart.matchAll(/ width="(\d+)".*\n.*>(\S+) ops\/s</g)];
     assert.deepEqual(
