@@ -10,8 +10,10 @@ import {
   keyFlag,
   type Output,
   prefixFlag,
+  quotedKey,
   takeStdin,
 } from "../cli/framework/index.ts";
+import { patternFlags } from "../cli/framework/input/keys.ts";
 import { ifRecorded } from "../cli/framework/operation.ts";
 import { withProgress } from "../cli/framework/terminal/progress.ts";
 import {
@@ -38,8 +40,9 @@ import {
   takeOver,
   textFormats,
 } from "../cli/transfer/index.ts";
-import { newOperationId } from "../history/index.ts";
+import { keySetOf, newOperationId } from "../history/index.ts";
 import { directoryImportIn, noOperationsText } from "../lib/api/stamp.ts";
+import { fromBytes } from "../lib/bytes.ts";
 import { documentLimitsHelp } from "../lib/documents/document-error.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
@@ -88,6 +91,8 @@ If the input is an export of the same cluster, a key that was changed, deleted o
 
 A directory can be imported after every commit. With --dir, a key is a conflict if its last write was not an import --dir, unless the directory was exported after that write. Once its file has the same value, the import takes the key over by writing that value again. A new file is a conflict only if the history shows that something else has deleted its key. etcd does not record what has written a key, so there a second change to a key needs --force.
 
+--match and --exclude apply to the whole names of the keys in the store. A key that they leave out is never written, pruned or counted. --prune also keeps the keys that the patterns of an export have left out.
+
 Keys with a lease, such as locks, are skipped and reported. If such a key has another value in the store than in the input, the exit code is 6. ${planHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config.yaml --dry-run",
@@ -95,6 +100,7 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
     "<%= config.bin %> <%= command.id %> config.yaml --prefix config/ --prune --check",
     "<%= config.bin %> export config/ | sed s/old/new/ | <%= config.bin %> <%= command.id %> -",
     "<%= config.bin %> <%= command.id %> --dir config --prefix config/ --prune",
+    "<%= config.bin %> <%= command.id %> --dir config --prefix config/ --exclude '*/password' --prune --check --keys",
     "<%= config.bin %> export old/ | <%= config.bin %> <%= command.id %> - --replace-prefix old/ --prefix new/",
     'etcdctl get "" --prefix -w json | <%= config.bin %> <%= command.id %> -',
   ];
@@ -123,6 +129,7 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
       dependsOn: ["prefix"],
       exclusive: ["dir"],
     }),
+    ...patternFlags,
     prune: Flags.boolean({ description: "Delete the keys under --prefix that are not in the input." }),
     "ignore-existing": Flags.boolean({
       description:
@@ -168,16 +175,19 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
         "add --prefix PREFIX; --prune deletes the keys under it that are not in the input",
       );
     }
+    const { prefix = Buffer.alloc(0), match = [], exclude = [] } = flags;
+    warnOfForeignPatterns(out, [...match, ...exclude], prefix);
+    const selection = keySetOf({ match: match.map(fromBytes), exclude: exclude.map(fromBytes) });
     const connected = await this.connectToWrite(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const input = await withProgress(out, "reading", async (progress) => {
-      const sink = new SortedInput(this.spillFile, flags.prefix ?? Buffer.alloc(0), () => progress.advance());
+      const sink = new SortedInput(this.spillFile, prefix, () => progress.advance(), selection);
       const oldPrefix = flags["replace-prefix"];
       await read(oldPrefix === undefined ? sink : replacingPrefix(oldPrefix, sink), args.file, flags);
       return sink;
     });
     for (const warning of input.warnings) out.notice(`Warning: ${warning}`);
     const planned = await withProgress(out, "comparing", (progress) => {
-      progress.total = input.count;
+      progress.total = input.selectedCount;
       return planImport(connected.client, input, {
         namespace: namespaceOf(connected),
         prunes: flags.prune,
@@ -261,6 +271,16 @@ async function read(
     const message = `cannot read ${file === "-" ? "stdin" : (file ?? flags.dir)}: ${(error as Error).message}`;
     const alternative = file === undefined ? "for a file, leave out --dir" : "for a directory, use --dir";
     throw new UsageError(message, `check the path and its permissions; ${alternative}`);
+  }
+}
+
+/** A pattern that names a file or an exported key instead of a key in the store would silently protect nothing. */
+function warnOfForeignPatterns(out: Output, patterns: readonly Buffer[], prefix: Buffer): void {
+  for (const pattern of patterns) {
+    if (!keySetOf({ match: [fromBytes(pattern)] }).leavesOut(fromBytes(prefix))) continue;
+    out.notice(
+      `Warning: the pattern ${quotedKey(pattern)} matches no key under ${quotedKey(prefix)}. A pattern must match the whole name of a key in the store.`,
+    );
   }
 }
 

@@ -61,7 +61,7 @@ export interface PlannedImport {
  * Plans an import.
  * @throws UsageError if the input has conflicting duplicates, names a missing lease that is to be kept, or is
  *   incomplete.
- * @throws CommandError (exit code 3) if the input is empty.
+ * @throws CommandError (exit code 3) if the input is empty, or if its patterns select no key.
  */
 export async function planImport(
   client: MetaStoreClient,
@@ -117,6 +117,7 @@ export async function planImport(
   const strictest =
     discontinued ?? exports.sort((left, right) => left.exportRevision! - right.exportRevision!)[0];
   if (options.prunes) await planDeletions(client, plan, input, judge, strictest ?? {});
+  if (input.count > 0 && input.selectedCount + plan.length === 0) throw nothingSelected();
   return {
     plan,
     takeovers,
@@ -157,6 +158,15 @@ function assertUsable(input: SortedInput, { prunes, acceptsPartial, acceptsEmpty
   );
 }
 
+function nothingSelected(): CommandError {
+  return new CommandError(
+    "NOT_FOUND",
+    exitCode.notFound,
+    "--match and --exclude select no key",
+    "a pattern must match the whole name of a key in the store, including --prefix",
+  );
+}
+
 async function planDeletions(
   client: MetaStoreClient,
   plan: Plan,
@@ -172,12 +182,14 @@ async function planDeletions(
       addCandidate(plan, { key, wanted: undefined, current, ...verdicts[index] });
     [batch, batchBytes] = [[], 0];
   };
+  const isCovered = input.coverageTest();
   const wanted = input[Symbol.iterator]();
   let next = wanted.next();
   for await (const current of client.list(prefix(input.prefix))) {
     const { key } = current.message;
     while (!next.done && next.value.key < key) next = wanted.next();
     if (!next.done && next.value.key === key) continue;
+    if (!isCovered(key)) continue;
     batch.push({ key, source, current });
     batchBytes += key.length + current.message.value.length;
     if (batch.length === limits.stampsPerRequestMax || batchBytes >= limits.requestSizeBytesMax)

@@ -1,5 +1,6 @@
 /** Collects the input of an import on disk and returns it in key order. */
 
+import { type KeySet, keySetOf } from "../../history/index.ts";
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { quotedKey } from "../framework/output/escape.ts";
 import {
@@ -11,6 +12,7 @@ import {
   type SpillFile,
 } from "../plans/index.ts";
 import type { Entry, EntrySink } from "./formats/entry.ts";
+import { omissionTestOf, type PlacedFilter } from "./formats/placed-filter.ts";
 import { isBackup, type Source } from "./formats/source.ts";
 
 /**
@@ -33,15 +35,26 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
   readonly warnings: string[] = [];
   /** Number of keys that `import` has read from its input, including duplicates. */
   count = 0;
+  /** Number of those that `--match` and `--exclude` select. Only they are kept. */
+  selectedCount = 0;
   /**
    * The oldest export in the input, for each cluster and timeline. A key that is missing from the input may have been
    * created after that export.
    */
   readonly #exports = new Map<string, Source>();
+  /** The filters of the exports in the input, by their JSON. */
+  readonly #filters = new Map<string, PlacedFilter>();
+  readonly #selection: KeySet;
   readonly #onEntry: () => void;
   readonly #keys: SortedList<InputKey>;
 
-  constructor(spillFile: SpillFile, prefix: Buffer, onEntry: () => void = () => undefined) {
+  constructor(
+    spillFile: SpillFile,
+    prefix: Buffer,
+    onEntry: () => void = () => undefined,
+    selection = keySetOf({}),
+  ) {
+    this.#selection = selection;
     this.spillFile = spillFile;
     this.prefix = prefix;
     this.#keys = new SortedList(spillFile);
@@ -52,7 +65,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
    * Stores a key and value that `import` has read.
    * @throws UsageError if the key is empty or does not start with `--prefix`.
    */
-  add(entry: Entry): void {
+  add({ filter, ...entry }: Entry): void {
     const { key, origin, clusterId, timelineId, exportRevision } = entry;
     if (key.length === 0) throw inputError(origin, "the key is empty");
     if (!key.subarray(0, this.prefix.length).equals(this.prefix)) {
@@ -62,7 +75,11 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
         "to put the prefix in front of every key, add --replace-prefix ''",
       );
     }
-    this.#keys.push({ ...entry, key: fromBytes(key), value: this.spillFile.append(entry.value) });
+    if (filter !== undefined) this.addFilter(filter);
+    if (this.isSelected(key)) {
+      this.#keys.push({ ...entry, key: fromBytes(key), value: this.spillFile.append(entry.value) });
+      this.selectedCount++;
+    }
     if (clusterId !== undefined && exportRevision !== undefined) {
       const name = `${clusterId} ${timelineId}`;
       const oldest = Math.min(this.#exports.get(name)?.exportRevision ?? exportRevision, exportRevision);
@@ -70,6 +87,21 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
     }
     this.count++;
     this.#onEntry();
+  }
+
+  isSelected(key: Buffer): boolean {
+    return this.#selection.has(fromBytes(key));
+  }
+
+  addFilter(filter: PlacedFilter): void {
+    this.#filters.set(JSON.stringify(filter), filter);
+  }
+
+  /** Returns a test for whether the input speaks for a key that it lacks. It does not if any patterns leave that key out. */
+  coverageTest(): (key: ByteString) => boolean {
+    const filters = [...this.#filters.values(), ...(this.source?.filter ? [this.source.filter] : [])];
+    const omissionTests = filters.map(omissionTestOf);
+    return (key) => this.#selection.has(key) && !omissionTests.some((isOmitted) => isOmitted(key));
   }
 
   /** The oldest export of each cluster and timeline in the input. */

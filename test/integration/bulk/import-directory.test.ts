@@ -1,7 +1,7 @@
 /** Imports a directory after each commit, as a CI job does, while other clients write too. */
 
 import assert from "node:assert/strict";
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
@@ -172,6 +172,42 @@ describe("metastore import --dir", function () {
     );
     assert.match((await sync(files)).stderr, /Warning: .*added", .*line" ends with a line ending/);
     assert.deepEqual(await stored(), files);
+  });
+
+  it("neither writes, prunes nor counts the keys that --match and --exclude leave out", async () => {
+    await put({ password: "1", "db/host": "1" });
+    const folder = checkout({ "README.md": "text", a: "1", "db/host": "2" });
+    symlinkSync("README.md", join(folder, "link"));
+    const flags = ["*/password", "*.md", `${under}db/*`, `${under}link`].map((each) => `--exclude=${each}`);
+    await sync(folder, flags);
+    const { unchanged, equal } = JSON.parse((await sync(folder, [...flags, "--check", "--json"])).stdout);
+    assert.deepEqual({ unchanged, equal }, { unchanged: 1, equal: true });
+    await sync(folder, [`--match=${under}db/*`, "--force"]);
+    assert.deepEqual(await stored(), { a: "1", "db/host": "2", password: "1" });
+    assert.match((await sync(folder, ["--match=db/*"], 3)).stderr, /matches no key under/);
+  });
+
+  it("does not prune what a filtered export has left out, in any format and under any prefix", async () => {
+    const source = under;
+    await put({ a: "1", password: "1", "db/a": "1", "db/password": "1" });
+    const excluded = [`--exclude=${source}password`, `--exclude=${source}db/password`];
+    const folder = await exported(...excluded);
+    await sync(folder);
+    assert.equal(Object.keys(await stored()).length, 4);
+
+    const inputs = [[`--dir=${folder}`], [`--dir=${join(folder, "db")}`]];
+    for (const format of ["jsonl", "json", "yaml", "properties"]) {
+      const file = join(temporaryFolder(), `export.${format}`);
+      await run(["export", source, `--file=${file}`, ...excluded]);
+      inputs.push(format === "properties" ? [file] : [file, `--replace-prefix=${source}`]);
+    }
+    for (const [index, input] of inputs.entries()) {
+      under = `promoted${index}/`;
+      await put({ password: "kept", stale: "1" });
+      await run(["import", ...input, `--prefix=${under}`, "--prune", "--yes", "--force"]);
+      const { a, password, stale } = await stored();
+      assert.deepEqual([a, password, stale], ["1", "kept", undefined], input.join(" "));
+    }
   });
 
   it("shows no value with --keys, nor do undo and rollback", async () => {

@@ -14,6 +14,7 @@ import { quotedKey } from "../../framework/output/escape.ts";
 import { inputError } from "../../plans/index.ts";
 import type { ExportedKey } from "./entry.ts";
 import { assertEntrySize, type EntrySink, type FormatTraits, readSource, unrepresentable } from "./entry.ts";
+import { placedUnder } from "./placed-filter.ts";
 import { type ExportPoint, type Source, toSourceToken } from "./source.ts";
 
 export const directoryTraits: FormatTraits = { recordsLeases: false };
@@ -147,25 +148,41 @@ function fromFileName(name: string): string {
 export async function readDirectory(root: string, sink: EntrySink): Promise<void> {
   assertWholeLevels(sink.prefix);
   let count = 0;
+  const keyOf = (levels: readonly string[]) =>
+    Buffer.concat([sink.prefix, Buffer.from(levels.join("/"), "latin1")]);
+  /** Reports the filter of an export, even if no file is left. `exported` and `imported` are levels that only that side's keys have. */
+  const withoutFilter = (
+    { filter, ...source }: Source,
+    exported: readonly string[],
+    imported: readonly string[],
+  ): Source => {
+    if (filter !== undefined) {
+      const prefix = (filter.prefix + [...exported, ""].join("/")) as ByteString;
+      sink.addFilter?.(placedUnder(filter, keyOf([...imported, ""]), prefix));
+    }
+    return source;
+  };
   // Names are read as Latin-1 and paths are passed as bytes, because a file name need not be UTF-8.
   const visit = async (
     folder: Buffer,
     levels: readonly string[],
     outer: Source | undefined,
   ): Promise<void> => {
-    const source = sourceIn(folder) ?? outer;
-    if (source !== outer) sink.hasContainer = true;
+    const found = sourceIn(folder);
+    const source = found === undefined ? outer : withoutFilter(found, [], levels);
+    if (found !== undefined) sink.hasContainer = true;
     for (const { name, path } of filesIn(folder)) {
       if (isSkipped(name) || name === SOURCE) continue;
       const origin = path.toString();
       if (name === INCOMPLETE)
         throw inputError(origin, "this file marks an export that did not finish", "export the keys again");
       const own = name === OWN_VALUE ? levels : [...levels, fromFileName(name)];
+      const key = keyOf(own);
       const stats = fs.lstatSync(path);
       if (stats.isDirectory()) await visit(path, own, source);
+      else if (sink.isSelected?.(key) === false) sink.add({ key, value: Buffer.alloc(0), origin, ...source });
       else if (stats.isFile()) {
         assertEntrySize(stats.size, origin);
-        const key = Buffer.concat([sink.prefix, Buffer.from(own.join("/"), "latin1")]);
         sink.add({ key, value: readWithoutFollowing(path), origin, ...source });
       } else
         throw inputError(
@@ -176,7 +193,8 @@ export async function readDirectory(root: string, sink: EntrySink): Promise<void
       if (++count % FILES_PER_BATCH === 0) await nextLoopIteration();
     }
   };
-  await visit(Buffer.from(root), [], sourceAbove(fs.realpathSync(root)));
+  const above = sourceIn(Buffer.from(root)) ? undefined : sourceAbove(fs.realpathSync(root));
+  await visit(Buffer.from(root), [], above && withoutFilter(above.source, above.levels, []));
 }
 
 /**
@@ -214,9 +232,16 @@ function sourceIn(folder: Buffer): Source | undefined {
   return readSource(stats.isFile() && readWithoutFollowing(path).toString().trim(), path.toString());
 }
 
-function sourceAbove(folder: string): Source | undefined {
+/** Returns the nearest source above a folder, and the levels of a key that lead from there to the folder. */
+function sourceAbove(
+  folder: string,
+  below: readonly string[] = [],
+): { source: Source; levels: string[] } | undefined {
   const parent = dirname(folder);
-  return parent === folder ? undefined : (sourceIn(Buffer.from(parent)) ?? sourceAbove(parent));
+  if (parent === folder) return undefined;
+  const levels = [fromFileName(Buffer.from(basename(folder)).toString("latin1")), ...below];
+  const source = sourceIn(Buffer.from(parent));
+  return source === undefined ? sourceAbove(parent, levels) : { source, levels };
 }
 
 function readWithoutFollowing(path: Buffer): Buffer {

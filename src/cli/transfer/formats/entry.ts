@@ -9,6 +9,7 @@ import { quotedKey } from "../../framework/output/escape.ts";
 import type { KeyMessage } from "../../framework/output/key-json.ts";
 import type { ListLayout } from "../../framework/output/list-text.ts";
 import { inputError, type Origin } from "../../plans/index.ts";
+import { type PlacedFilter, placedUnder } from "./placed-filter.ts";
 import { type ExportPoint, fromSourceToken, isTokenLike, type Source, toSourceToken } from "./source.ts";
 
 /** A key and its value in the input of an import. */
@@ -22,6 +23,7 @@ export interface Entry extends Source {
   readonly lease?: string | undefined;
   /** Where `import` read this key, for error messages: a line number, or the path of a file. */
   readonly origin: Origin;
+  readonly filter?: PlacedFilter | undefined;
 }
 
 /** A key in the export to a directory. */
@@ -35,6 +37,10 @@ export interface EntrySink {
    */
   readonly prefix: Buffer;
   add(entry: Entry): void;
+  /** Returns false if `add` ignores the value of a key, so that it need not be read. */
+  isSelected?(key: Buffer): boolean;
+  /** Receives the filter of an export that its entries do not carry. */
+  addFilter?(filter: PlacedFilter): void;
   /** Sentences that tell the user which parts of the input cannot be imported. */
   readonly warnings: string[];
   /**
@@ -148,7 +154,8 @@ export class SourceComments {
   entryOf(name: string, value: string, line: number): Entry {
     this.#hasEntryWithoutSource ||= this.#source === undefined;
     const key = Buffer.concat([this.#sink.prefix, textBytes(name, "the key", line)]);
-    return { key, value: textBytes(value, "the value", line), origin: line, ...this.#source };
+    const entry = { key, value: textBytes(value, "the value", line), origin: line, ...this.#source };
+    return entry.filter ? { ...entry, filter: placedUnder(entry.filter, this.#sink.prefix) } : entry;
   }
 }
 
