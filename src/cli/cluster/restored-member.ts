@@ -46,6 +46,7 @@ interface RestoreSummary {
   readonly revision: number;
   readonly compactRevision: number;
   readonly isJumpPending: boolean;
+  readonly undoReach: { readonly revision: number; readonly timeMs: number | undefined } | undefined;
   readonly clearedAlarms: readonly AlarmSummary[];
   readonly backup: SnapshotSummary;
   readonly configFile: { readonly path: string; readonly dataDir: string } | undefined;
@@ -69,16 +70,23 @@ export async function printNotRestored(out: Output, dataDir: string, warning?: s
   else await out.line(`Nothing was restored, because ${dataDir} already contains a member`);
 }
 
-/** Prints the result of a restore. `source` holds further fields of the JSON record. */
+/**
+ * Prints the result of a restore.
+ * @param source - Further fields of the JSON record.
+ * @param reachAdvice - The line that follows the one about how far back undo reaches.
+ */
 export async function printRestored(
   out: Output,
   dataDir: string,
   restored: RestoreSummary,
   source: JsonRecord,
+  reachAdvice?: string,
 ): Promise<void> {
   const { self, members, memberId, clusterId, revision, compactRevision, backup, configFile } = restored;
   const command = startCommand(dataDir, restored);
   const takenAt = backup.note && new Date(backup.note.takenAtMs);
+  const { undoReach } = restored;
+  const reachTime = undoReach?.timeMs ? new Date(undoReach.timeMs) : undefined;
   for (const warning of restored.warnings) out.notice(warning);
   if (configFile === undefined && command.includes("https://"))
     out.notice("the member uses TLS, so start it with the cluster's certificate flags");
@@ -98,6 +106,7 @@ export async function printRestored(
       compactRevision,
       isJumpPending: restored.isJumpPending,
       takenAt: takenAt?.toISOString() ?? null,
+      undoReach: undoReach ? { revision: undoReach.revision, time: reachTime?.toISOString() ?? null } : null,
       keys: backup.keys,
       leases: backup.leases,
       clearedAlarms: restored.clearedAlarms.map(alarmRecord),
@@ -109,17 +118,24 @@ export async function printRestored(
     `Restored revision ${revision} with ${countText(backup.keys, "key")} into ${dataDir}: member ${self.name} ` +
       `(${hexId(memberId)}) of the new cluster ${hexId(clusterId)}`,
   );
-  if (takenAt !== undefined)
-    await out.line(
-      `The data is from ${takenAt.toISOString()}, ${formatAge(Date.now() - takenAt.getTime())} ago`,
-    );
+  if (takenAt !== undefined) await out.line(`The data is from ${ageText(takenAt)}`);
   if (restored.isJumpPending)
     await out.line("The revision jumps ahead when the cluster starts, so clients must read their keys again");
+  await out.line(
+    undoReach === undefined
+      ? "Undo reaches no change from before this restore"
+      : `Undo reaches back to revision ${undoReach.revision}${reachTime ? `, from ${ageText(reachTime)}` : ""}`,
+  );
+  if (reachAdvice !== undefined) await out.line(reachAdvice);
   const start =
     members.length === 1 && self.name !== "default"
       ? `Start all members, including ${self.name}, with their usual settings and --rejoin. The others need empty data directories.\nIf ${self.name} is the only member, start it with:`
       : "Start it with:";
   await out.line(`\n${start}\n${command}`);
+}
+
+function ageText(time: Date): string {
+  return `${time.toISOString()}, ${formatAge(Date.now() - time.getTime())} ago`;
 }
 
 /**

@@ -15,6 +15,7 @@ import {
 import { BaseCommand, wholeNumberFlag } from "../../cli/framework/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 const memberFlags = {
   ...restoredMemberFlags,
@@ -38,7 +39,7 @@ const memberFlags = {
 export default class SnapshotRestore extends BaseCommand {
   static override summary = "Create a member's data directory for a new cluster from a snapshot.";
   static override description =
-    `The restored member belongs to a new cluster with new ids, and never joins the cluster that the snapshot came from. Keys and leases are restored; a lease from a MetaStore snapshot keeps the time that it had left when the snapshot was taken. Alarms are cleared. The versions in a MetaStore snapshot keep their authors, times and notes, and can be listed and undone. Repeat any compact --forget from after the snapshot.
+    `The restored member belongs to a new cluster with new ids, and never joins the cluster that the snapshot came from. Keys and leases are restored; a lease from a MetaStore snapshot keeps the time that it had left when the snapshot was taken. Alarms are cleared. The versions in a MetaStore snapshot keep their authors, times and notes, and can be listed and undone. Those are only the changes since the last compaction, and the command prints how far back they reach. An archive keeps more. Repeat any compact --forget from after the snapshot.
 
 To restore a cluster of several members, restore the same file once per member with the same MetaStore version. Give each member its own --name and the same --initial-cluster, then start them all. The member flags and their environment variables are those of serve. To recover a single member of a running cluster, use member remove and member add instead.
 
@@ -105,7 +106,7 @@ Clients may have seen revisions newer than the snapshot. When the restored clust
     const dataDir = flags["data-dir"];
     const destination = { fs: new NodeFs(), dataDir, input: serveInputOf(flags, memberFlags) };
     if (flags["if-empty"] && (await server.DataDir.holdsMember(destination.fs, dataDir)))
-      return await printNotRestored(out, dataDir);
+      return await printNotRestored(out, dataDir, await server.otherEngineWarning(destination));
     const files = await filesIn(args.file, signal);
     const file = files ? await server.newestBackup(destination.fs, args.file, files) : args.file;
     if (files) out.notice(`the newest snapshot is ${file}`);
@@ -122,7 +123,8 @@ Clients may have seen revisions newer than the snapshot. When the restored clust
     const restored = await restoring;
     const warning = server.newerBackupWarning(others, restored.backup);
     if (warning !== undefined) out.notice(warning);
-    await printRestored(out, dataDir, restored, { file });
+    const reachAdvice = `A snapshot lacks the changes before its last compaction. An archive keeps more: see "${commandText("archive restore", ["--help"])}"`;
+    await printRestored(out, dataDir, restored, { file }, reachAdvice);
   }
 
   /** Aborts a restore in progress and waits for its cleanup. */

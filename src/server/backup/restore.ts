@@ -45,12 +45,14 @@ import {
   type MemberIdentity,
   type MemberPaths,
   openWal,
+  pathsIn,
 } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import type { OrphanedKey } from "./chunk-stats.ts";
 import { findStoppedMembers, highestRevisionOf, newerMemberWarnings } from "./newer-data.ts";
 import { BackupReader, type BackupReport, orphanWarning } from "./reader.ts";
 import { changeFileUnpacker, rememberExcluded } from "./restored-history.ts";
+import { type RestoredReach, restoredReachOf } from "./restored-reach.ts";
 
 /** Where a restore creates a member, and with which settings. */
 export interface RestoreDestination {
@@ -92,6 +94,8 @@ export interface RestoredMember extends MemberIdentity {
   readonly compactRevision: number;
   /** Whether the revision jumps ahead when the cluster starts. */
   readonly isJumpPending: boolean;
+  /** How far back undo reaches. Undefined if no earlier change can be undone. */
+  readonly undoReach: RestoredReach | undefined;
   /** Alarms that were active in the backup. The restore clears them. */
   readonly clearedAlarms: readonly AlarmMember[];
   readonly backup: BackupReport;
@@ -148,6 +152,12 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
     revision: plan.meta.currentRevision,
     compactRevision: plan.meta.compactRevision,
     isJumpPending: options.bumpRevision !== 0,
+    undoReach: await restoredReachOf(
+      fs,
+      pathsIn(join(dataDir, "member")),
+      reader,
+      options.bumpRevision === 0,
+    ),
     clearedAlarms: backup.alarms,
     backup,
     configFile,

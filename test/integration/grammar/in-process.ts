@@ -27,7 +27,7 @@ const config = new PackageConfig(
  * Runs a command line as if its output were piped. The command must not read stdin.
  * @param isAlone - True if no other command runs meanwhile. Its suggestions then have its connection flags, as in the CLI.
  */
-export async function run(words: readonly string[], { isAlone = false } = {}): Promise<Ran> {
+export async function run(words: readonly string[], { isAlone = false, isJson = false } = {}): Promise<Ran> {
   const { load, argv } = findCommand(commands, words)!;
   const printed = { stdout: "", stderr: "" };
   const stream = (name: keyof typeof printed) => ({
@@ -36,7 +36,7 @@ export async function run(words: readonly string[], { isAlone = false } = {}): P
       return true;
     },
   });
-  const options = { format: "simple", isColored: false, isQuiet: false } as const;
+  const options = { format: isJson ? "json" : "simple", isColored: false, isQuiet: false } as const;
   const command = Object.assign(new (await load()).default(argv, config), {
     outputFor: () => new Output(options, stream("stdout"), stream("stderr")),
   });

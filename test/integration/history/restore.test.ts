@@ -134,6 +134,38 @@ describe("The history after a restore", function () {
         assert.equal((await versionsOf(fourth.client, "app/d")).length, 1);
       });
 
+    it("reaches back as far as the restore has said, also after a second restore", async () => {
+      const first = await serve();
+      await first.client.put("a", "lost");
+      const { revision } = await first.client.put("a", "good");
+      await compact(first);
+      const file = await save(first);
+      const restoring = (from: string) =>
+        succeeds("snapshot", "restore", from, `--data-dir=${join(temporaryFolder(), "data")}`);
+      assert.match(
+        await restoring(file),
+        /\nUndo reaches no change from before this restore\n.*An archive keeps more/,
+      );
+
+      await first.client.put("a", "bad");
+      const later = await save(first);
+      const second = await restore(later);
+      await second.client.put("other", "1");
+      const again = await save(second);
+      for (const each of [later, again]) {
+        assert.match(
+          await restoring(each),
+          new RegExp(`\nUndo reaches back to revision ${revision}, from .* ago\n.*An archive`),
+        );
+        const words = ["snapshot", "restore", each, `--data-dir=${join(temporaryFolder(), "data")}`];
+        assert.equal(JSON.parse((await run(words, { isJson: true })).stdout).undoReach.revision, revision);
+      }
+      const third = await restore(again);
+      assert.equal((await run(["undo", `${revision}`, "--yes", ...third.connection])).exitCode, 8);
+      await third.cli("undo", `${revision + 1}`, "--yes");
+      assert.equal(await currentOf(third, "a"), "good");
+    });
+
     for (const bump of ["0", "1000"])
       it(`can be read by time and undone with --bump-revision ${bump}, also from a stopped member`, async () => {
         const first = await serve();
