@@ -24,6 +24,7 @@ import type { CliChoice } from "./selection-arguments.ts";
 export interface ListedAuthSets {
   /** Newest first. */
   readonly sets: readonly AuthSet[];
+  readonly isAuthEnabled?: boolean;
   /** The message for the user if the entries could not be read. */
   readonly failure?: string;
 }
@@ -35,7 +36,8 @@ export async function findAuthSets(store: PastStore, selection: Selection): Prom
   try {
     if (!(await mayListAuthSets(store, selection))) return noAuthSets;
     const history = await readAuthChanges(store.client);
-    return { sets: setsWith(authSetsOf(history.changes), filterAuthChanges(history, selection.filter)) };
+    const sets = setsWith(authSetsOf(history.changes), filterAuthChanges(history, selection.filter));
+    return { sets, isAuthEnabled: history.status.isEnabled };
   } catch (error) {
     const { code = "", message } = error as Error & { readonly code?: string };
     if (["PERMISSION_DENIED", "UNIMPLEMENTED"].includes(code)) return noAuthSets;

@@ -11,6 +11,7 @@ import {
   idOf,
   interleave,
   isAuthSet,
+  lacking,
   selectChoice,
 } from "../../undo/index.ts";
 import { ExitWith, exitCode } from "../framework/errors/exit-codes.ts";
@@ -24,7 +25,7 @@ import { authSummaryOf } from "./auth-text.ts";
 import { reachedRevisionOf, searchedText } from "./change-set-list.ts";
 import { busyText, runsText } from "./change-set-text.ts";
 import { entryText, readValues, wrapEntry } from "./picker-entry.ts";
-import { assertOneKind, type CliChoice } from "./selection-arguments.ts";
+import type { CliChoice } from "./selection-arguments.ts";
 
 /** One search ends at this number of further sets. The user can then ask for another. */
 const SEARCH_SETS = 30;
@@ -56,7 +57,8 @@ export async function pickChanges(
     for (;;) {
       const [knownCount, knownGapCount] = [complete.length, reader.missing.gaps.length];
       complete = complete.concat(await reader.search(SEARCH_SETS));
-      const { sets: authSets, failure } = await auth;
+      const { sets: allAuthSets, isAuthEnabled, failure } = await auth;
+      const authSets = allAuthSets.filter((set) => !(isAuthEnabled && setsUpRoot(set)));
       progress.clear();
       if (failure !== undefined && knownCount === 0) out.notice(failure);
       for (const prefix of reader.missing.excluded) reportExcluded(prefix);
@@ -88,6 +90,14 @@ export async function pickChanges(
   }
 }
 
+/** No undo may take the user root or its role away while authentication is enabled, so the list does not offer that. */
+function setsUpRoot({ changes }: AuthSet): boolean {
+  return changes.some(({ name, before, after }) => {
+    if (name === "role/root") return before === undefined;
+    return name === "user/root" && (before === undefined || lacking(after, before).includes("role/root"));
+  });
+}
+
 /** @throws ExitWith (exit code 130) on Ctrl-C or Escape. */
 export async function pickNote(notes: readonly string[]): Promise<string> {
   const { select } = await import("@clack/prompts");
@@ -112,12 +122,26 @@ async function pickAmong(
   const { runs } = reader.grouper.busy;
   const entries = sets.map((set) => ({
     value: set.id,
+    isAuth: isAuthSet(set),
     label: isAuthSet(set)
       ? wrapEntry(authSummaryOf(set), entryWidth())
       : entryText(set, values.get(set.id), entryWidth()),
   }));
+  // One undo takes back either changes to keys or changes to users and roles, so no list lets the user mark both.
+  const groups = [
+    {
+      value: "several",
+      label: "Choose several changes to keys",
+      entries: entries.filter(({ isAuth }) => !isAuth),
+    },
+    {
+      value: "severalAuth",
+      label: "Choose several changes to users and roles",
+      entries: entries.filter(({ isAuth }) => isAuth),
+    },
+  ].filter((group) => group.entries.length > 1);
   const options = [
-    ...(sets.length > 1 ? [{ value: "several", label: "Choose several changes" }] : []),
+    ...groups.map(({ value, label }) => ({ value, label })),
     ...(runs.length > 0 ? [{ value: "busy", label: busyText(runs) }] : []),
     ...entries,
     ...(reader.isDone
@@ -142,7 +166,7 @@ async function pickAmong(
   );
   if (picked === "further") return picked;
   if (picked === "busy") {
-    const groups = groupRuns(runs).map((group) => ({
+    const runGroups = groupRuns(runs).map((group) => ({
       value: group,
       label: wrapEntry(runsText(group), entryWidth()),
     }));
@@ -151,15 +175,15 @@ async function pickAmong(
       runs: (
         await pickSeveral<BusyRun[]>(
           "Undo which writes? For only the later ones, cancel and add --since.",
-          groups,
+          runGroups,
         )
       ).flat(),
     };
   }
-  const ids = picked === "several" ? await pickSeveral("Undo which changes?", entries) : [picked];
+  const group = groups.find(({ value }) => value === picked);
+  const ids = group ? await pickSeveral("Undo which changes?", group.entries) : [picked];
   const authIds = sets.filter((set) => isAuthSet(set) && ids.includes(set.id)).map(({ id }) => id);
   const keyIds = ids.filter((id) => !authIds.includes(id)).map((id) => idOf({ id }));
-  assertOneKind(keyIds, authIds, "undo");
   // An ID carries what the filter has done to its set.
   return { filter: {}, ids: keyIds, authIds, isListed: true };
 }

@@ -88,11 +88,7 @@ export function parseChoice(
 }
 
 /** @throws UsageError if there are IDs of both kinds, whose plans and results have nothing in common. */
-export function assertOneKind(
-  ids: readonly ChangeId[],
-  authIds: readonly string[],
-  verb: "log" | "undo",
-): void {
+function assertOneKind(ids: readonly ChangeId[], authIds: readonly string[], verb: "log" | "undo"): void {
   if (ids.length === 0 || authIds.length === 0) return;
   throw new UsageError(
     "changes to keys and changes to users and roles need separate commands",

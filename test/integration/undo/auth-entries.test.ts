@@ -15,6 +15,7 @@ import {
   temporaryFolder,
 } from "../support/cli-process.ts";
 
+const ARROW_UP = "\u001b[A";
 const ARROW_DOWN = "\u001b[B";
 
 describe("entries for users and roles in log and undo", function () {
@@ -50,7 +51,7 @@ describe("entries for users and roles in log and undo", function () {
   /** Returns the first line of each entry that a terminal shows, without the ID. */
   async function headlines(context: Mocha.Context, line: string): Promise<string[]> {
     const output = stripVTControlCharacters((await (await onTerminal(context, line)).end()).output);
-    return Array.from(output.matchAll(/^(?:auth:)?\d\S* {2}([^\r\n]*)/gm), ([, headline]) => headline!);
+    return Array.from(output.matchAll(/^(?:auth:|op)?\d\S* {2}([^\r\n]*)/gm), ([, headline]) => headline!);
   }
 
   before(async () => {
@@ -85,6 +86,28 @@ describe("entries for users and roles in log and undo", function () {
     assert.match((await terminal.end()).output, /To undo this: metastore undo auth:/);
     assert.equal((await run("get app/later", 0, user)).stdout.trim(), "kept");
     assert.ok((await root.auth.userList()).includes("newcomer"));
+  });
+
+  it("lets the user mark either changes to keys or changes to users and roles, and never the setup of root", async function () {
+    for (const note of ["one", "two"]) await root.put(`app/${note}`, "marked", { note });
+    await root.auth.userRevokeRole(user, role);
+    await root.auth.userAdd("marked", "pw");
+    const terminal = await onTerminal(this, "undo");
+    await terminal.shows("Choose several changes to users and roles");
+    // The list wraps around, so the third step up shows its oldest entries.
+    terminal.type(ARROW_UP.repeat(3));
+    await terminal.shows("role1");
+    terminal.type(`${ARROW_DOWN}${ARROW_DOWN}\r`);
+    await terminal.shows("Mark them");
+    terminal.type(` ${ARROW_DOWN} \r`);
+    await terminal.shows("Continue?");
+    terminal.type("y");
+    const { code, output } = await terminal.end();
+    assert.equal(code, 0, output);
+    assert.doesNotMatch(output, /added the user root/);
+    assert.doesNotMatch(output.slice(output.indexOf("Mark them")), /app\/(one|two)/);
+    assert.deepEqual(await root.auth.userGet(user), [role]);
+    assert.ok(!(await root.auth.userList()).includes("marked"));
   });
 
   it("lists the entries in order among the keys on a terminal, and applies limits and filters", async function () {
