@@ -15,6 +15,7 @@ const TIME_FLAGS = ["since", "until", "at"];
 
 /** The flags that decide how a selection is planned, written or printed. A suggested command selects with its own words. */
 const KEPT_SWITCHES = [
+  "keys",
   "merge",
   "overwrite",
   "skip-gaps",
