@@ -3,7 +3,7 @@
 import { stampOf } from "../history/change-files/to-change.ts";
 import type { AuthChange, AuthHistory, Entries, Entry } from "../history/index.ts";
 import type { AuthEntryChange, AuthRecords, AuthRole, AuthUser } from "./messages.generated.ts";
-import { permissionText, toGrantedPermission } from "./permission.ts";
+import { permissionName, toGrantedPermission } from "./permission.ts";
 
 export function toAuthHistory({ isEnabled, revision, users, roles, history }: AuthRecords): AuthHistory {
   const current: Entries = new Map([
@@ -47,6 +47,6 @@ function userEntry({ hasNoPassword, passwordHash, roles }: AuthUser): Entry {
 }
 
 function roleEntry({ permissions }: AuthRole): Entry {
-  const grants = permissions.map(toGrantedPermission).map((each) => [permissionText(each), each] as const);
+  const grants = permissions.map(toGrantedPermission).map((each) => [permissionName(each), each] as const);
   return { passwordHash: undefined, grants: new Map(grants) };
 }

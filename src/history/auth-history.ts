@@ -12,7 +12,7 @@ export interface Permission {
 export interface Entry {
   /** Undefined for a role, and for a user without a password. */
   readonly passwordHash: string | undefined;
-  /** The permissions of a role by their text, or the roles of a user by the names of their entries. */
+  /** The permissions of a role by their names, or the roles of a user by the names of their entries. */
   readonly grants: ReadonlyMap<string, Permission | undefined>;
 }
 

@@ -71,11 +71,11 @@ function unlessErased(step: KeyStep): KeyStep {
   if (!wanted?.isErased || action === "unchanged") return step;
   const state =
     current === undefined
-      ? "it stays deleted"
+      ? "stays deleted"
       : step.laterAuthors === undefined
-        ? "it keeps its current value"
-        : "it keeps the value of a later change";
-  const remark = `${state}, because the earlier value has been erased with "compact --forget"`;
+        ? "keeps its current value"
+        : "keeps the value of a later change";
+  const remark = `the earlier value has been erased with "compact --forget", so the key ${state}`;
   return { key, action: "kept", wanted: current, current, authors: [], remark, isLoss: true };
 }
 

@@ -1,6 +1,7 @@
 /** Formats changes to users and roles for `log` and `undo`. No text or record has a password hash. */
 
-import type { Difference } from "../../history/index.ts";
+import { permissionText } from "../../codec/index.ts";
+import type { Difference, Entry } from "../../history/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import { type AuthSet, isSame, lacking } from "../../undo/index.ts";
 import { escapeControls, toLine } from "../framework/output/escape.ts";
@@ -97,10 +98,18 @@ export function differenceRecord({ name, before, after, holders }: Difference) {
     type: before === undefined ? "created" : after === undefined ? "deleted" : "changed",
     name,
     password: after?.passwordHash !== undefined && after.passwordHash !== before?.passwordHash,
-    granted: lacking(after, before),
-    revoked: lacking(before, after),
+    granted: grantsLacking(after, before),
+    revoked: grantsLacking(before, after),
     users: holders,
   };
+}
+
+/** Returns the roles or the texts of the permissions that `entry` has and `other` lacks. */
+function grantsLacking(entry: Entry | undefined, other: Entry | undefined): string[] {
+  return lacking(entry, other).map((name) => {
+    const permission = entry?.grants.get(name);
+    return permission === undefined ? name : permissionText(permission);
+  });
 }
 
 export function differenceText(difference: Difference): string {

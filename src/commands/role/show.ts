@@ -7,7 +7,7 @@ import { permissionText } from "../../codec/index.ts";
 export default class RoleShow extends ConnectedCommand {
   static override summary = "List the permissions of a role.";
   static override description =
-    "Prints one permission per line: the type (read, write or readWrite), the first key and, for a range, its exclusive end. Users without the root role can view only their own roles.";
+    "Prints one permission per line: the type (read, write or readWrite), the first key and, for a prefix or a range, which other keys it covers. Users without the root role can view only their own roles.";
   static override hiddenAliases = ["role:get"];
   static override examples = ["<%= config.bin %> <%= command.id %> editor"];
   static override args = {

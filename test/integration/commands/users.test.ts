@@ -62,7 +62,7 @@ describe("user, role and auth commands", function () {
     await out("user add alice --new-password-file -", "her own\n");
     await out("user grant alice editor");
     assert.equal(await out("auth enable"), "authentication is enabled\n");
-    assert.equal(await out("role show editor"), "readWrite config/ to config0\n");
+    assert.equal(await out("role show editor"), "readWrite config/ and all keys with this prefix\n");
     assert.equal(await out("user show alice", "", "alice:her own"), "editor\n");
     assert.equal(await out("put config/a 1", "", "alice:her own"), "OK\n");
     const rejected = await run("get other", "", "alice:her own");
@@ -183,7 +183,7 @@ describe("user, role and auth commands", function () {
 
   it("give a new user a prefix through a role of its own, but never through an existing role", async () => {
     await out("user add app:pw --prefix app/");
-    assert.equal(await out("role show app"), "readWrite app/ to app0\n");
+    assert.equal(await out("role show app"), "readWrite app/ and all keys with this prefix\n");
     assert.equal(await out("put app/a 1", "", "app:pw"), "OK\n");
     await out("user remove app");
     for (const [line, message] of [

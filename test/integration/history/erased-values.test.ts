@@ -55,7 +55,7 @@ describe("compact --forget --match", function () {
     const undone = await run(`undo ${JSON.parse(list).sets[0].id} --overwrite --yes`, 6);
     assert.match(
       undone.replace(/\s+/g, " "),
-      /Not undone: it keeps its current value, because the earlier value has been erased with "compact --forget"\. app\/password Not undone: it stays deleted, .*\. app\/token/,
+      /has been erased .* so the key keeps its current value\. app\/password Not undone: .* stays deleted\. app\/token/,
     );
     assert.equal(await contents(), "app/color=blue app/password=new");
   });

@@ -76,10 +76,10 @@ describe("log --auth and undo --auth", function () {
     await root.userChangePassword("alice", "new");
     assert.deepEqual(await log("role/ user/alice"), [
       "root - changed user/alice (password set)",
-      "bob OPS-1 deleted role/app (-readWrite app/ to app0, -read flag, taken from user/alice, taken from user/robot)",
+      "bob OPS-1 deleted role/app (-readWrite app/ and all keys with this prefix, -read flag, taken from user/alice, taken from user/robot)",
       "127.0.0.1 - changed user/alice (+role/app)",
       "127.0.0.1 - changed role/app (+read flag)",
-      "127.0.0.1 - changed role/app (+readWrite app/ to app0)",
+      "127.0.0.1 - changed role/app (+readWrite app/ and all keys with this prefix)",
       "127.0.0.1 - created role/app",
       "127.0.0.1 - created user/alice (password set)",
     ]);
@@ -91,7 +91,7 @@ describe("log --auth and undo --auth", function () {
     await interrupted.roleGrantPermission("app", "read", "flag");
     const { lines, stderr } = await run("undo --auth --since 2000-01-01 --by bob role/app --yes");
     assert.deepEqual(lines, [
-      "changed role/app (+readWrite app/ to app0)",
+      "changed role/app (+readWrite app/ and all keys with this prefix)",
       "changed user/alice (+role/app)",
       "changed user/robot (+role/app)",
     ]);
