@@ -86,7 +86,8 @@ const mayImport = {
   ...stack(libraries, ["cli/framework", "cli/plans", "cli/past"]),
   ...features,
   commands: [...featureBase, ...Object.keys(features), "server"],
-  "program.ts": ["cli/framework", "commands"],
+  "command-files.ts": ["cli/framework", "commands"],
+  "program.ts": ["cli/framework", "command-files.ts"],
 };
 
 /** Returns the pattern for the files of a row. */

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// The `metastore` executable. It runs the bundled program with a V8 code cache, because compiling the bundle
-// takes longer than most commands.
+// The `metastore` executable. It runs the bundled program with a V8 code cache, because compiling
+// it takes longer than most commands.
 
 // An older Node must be able to parse this file, so that it reaches this check.
 const nodeMajorMin = Number(require("../package.json").engines.node.replace(">=", ""));
@@ -14,7 +14,7 @@ process.on("SIGUSR1", () => {});
 
 const { existsSync, writeFileSync } = require("node:fs");
 const { basename, join } = require("node:path");
-const { loadProgram } = require("./code-cache.js");
+const { loadProgram } = require("./load-program.js");
 
 const root = join(__dirname, "..");
 const path = join(root, "dist", "program.cjs");

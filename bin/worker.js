@@ -8,7 +8,7 @@ const { constants } = require("node:os");
 const { join } = require("node:path");
 const { isatty, ReadStream, WriteStream } = require("node:tty");
 const { parentPort, workerData } = require("node:worker_threads");
-const { loadProgram } = require("./code-cache.js");
+const { loadProgram } = require("./load-program.js");
 
 // The program itself redirects the streams that are not terminals.
 for (const [stream, fd] of [

@@ -10,14 +10,18 @@ export async function build(options) {
   return result;
 }
 
+/**
+ * The main entry point of minimatch has its dependencies bundled in, which would hide them from the SBOM. That of
+ * jsonc-parser is a UMD module, whose imports a bundler cannot follow.
+ */
+export const aliases = { minimatch: "minimatch/raw", "jsonc-parser": "jsonc-parser/lib/esm/main.js" };
+
 /** The esbuild options that all bundles share. */
 export const commonOptions = {
   bundle: true,
   platform: "node",
   target: "node26",
-  // The main entry point of minimatch has its dependencies bundled in, which would hide them from the SBOM.
-  // That of jsonc-parser is a UMD module, whose imports esbuild cannot follow.
-  alias: { minimatch: "minimatch/raw", "jsonc-parser": "jsonc-parser/lib/esm/main.js" },
+  alias: aliases,
   // This inlines numeric constants. Bundling turns top-level constants into variables, which V8 does not
   // fold.
   minifySyntax: true,
@@ -26,36 +30,32 @@ export const commonOptions = {
   logLevel: "warning",
 };
 
-/** The first line of an ES module that calls `require()`. */
-export const defineRequire =
-  'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);';
-
 /**
- * Keeps code out of the bundles that our dependencies load only for features that MetaStore does not use. Loading
- * an excluded module throws, as it would if the package were not installed, so that it cannot misbehave silently.
+ * The modules that our dependencies load only for features that MetaStore does not use.
  *
  * - Express loads iconv-lite's character tables for its body parsers.
  * - grpc-js loads @grpc/proto-loader for channelz and ORCA load reports.
- * - oclif loads semver to warn about an unsupported Node, and ignores a failure to load it.
  * - oclif loads typescript to run commands from source, and falls back to the built files without it.
- * - Ink imports its devtools.js if DEV=true, and prints a warning if React DevTools is not installed.
- *
- * zod always loads its translations, so `z.locales` is empty instead. zod imports its English messages directly.
  */
+export const excluded = /^(@grpc\/proto-loader|typescript|\.\.\/encodings)$/;
+
+/** Returns true if the module that `importer` imports as `specifier` is kept out of the bundles. */
+export function isExcluded(specifier, importer) {
+  return excluded.test(specifier) && (!specifier.startsWith(".") || importer.includes("iconv-lite"));
+}
+
+/** Returns the code that replaces an excluded module. It throws like a missing package, so that nothing misbehaves silently. */
+export function excludedCode(specifier) {
+  return `throw new Error("${specifier} is not included in MetaStore's bundle"); module.exports = null;`;
+}
+
+/** The esbuild plugin that replaces the excluded modules. */
 export const excludeUnusedModules = {
   name: "exclude-unused-modules",
   setup(bundle) {
-    const filter = /^(@grpc\/proto-loader|semver|typescript)$/;
-    bundle.onResolve({ filter }, ({ path }) => ({ path, namespace: "excluded" }));
-    bundle.onResolve({ filter: /^\.\.\/encodings$/ }, ({ importer }) =>
-      importer.includes("iconv-lite") ? { path: "iconv-lite/encodings", namespace: "excluded" } : undefined,
+    bundle.onResolve({ filter: excluded }, ({ path, importer }) =>
+      isExcluded(path, importer) ? { path, namespace: "excluded" } : undefined,
     );
-    bundle.onLoad({ filter: /.*/, namespace: "excluded" }, ({ path }) => ({
-      contents: `throw new Error("${path} is not included in MetaStore's bundle"); module.exports = null;`,
-    }));
-    bundle.onLoad({ filter: /[\\/]zod[\\/]v4[\\/]locales[\\/]index\.js$/ }, () => ({
-      contents: "export {};",
-    }));
-    bundle.onResolve({ filter: /^\.\/devtools\.js$/ }, ({ path }) => ({ path, external: true }));
+    bundle.onLoad({ filter: /.*/, namespace: "excluded" }, ({ path }) => ({ contents: excludedCode(path) }));
   },
 };

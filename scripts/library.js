@@ -1,13 +1,17 @@
 // Builds the client library and metastore-kv/testing for `import` and `require`. All dependencies are bundled
 // in, so users of the library need no other package.
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
-import { join } from "node:path";
+import { dirname, join, sep } from "node:path";
 import { fileURLToPath } from "node:url";
-import { build, commonOptions, defineRequire, excludeUnusedModules } from "./bundling.js";
+import { build, commonOptions, excludeUnusedModules } from "./bundling.js";
 
 const repository = fileURLToPath(new URL("..", import.meta.url));
+
+/** The first line of an ES module that calls `require()`. */
+const defineRequire =
+  'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);';
 
 /**
  * Turns the `require()` calls of grpc-js for Node's built-in modules into imports. ES modules have no
@@ -26,8 +30,8 @@ const importedBuiltins = {
   },
 };
 
-/** Makes metastore-kv/testing import the client's bundle and the server's bundle instead of containing copies. */
-const sharedBundles = (serverPath) => ({
+/** Makes metastore-kv/testing import the client's bundle and the program's server instead of containing copies. */
+const sharedBundles = (programPath) => ({
   name: "shared-bundles",
   setup(bundle) {
     bundle.onResolve({ filter: /^\.\.\/index\.ts$/ }, () => ({ path: "../index.js", external: true }));
@@ -38,32 +42,20 @@ const sharedBundles = (serverPath) => ({
       namespace: "required",
     }));
     bundle.onLoad({ filter: /.*/, namespace: "required" }, () => ({
-      contents: `module.exports = require("${serverPath}");`,
+      contents: `module.exports = require("${programPath}").chunkOf("./chunk-server");`,
     }));
-    bundle.onResolve({ filter: /\/server\.cjs$/ }, ({ path }) => ({ path, external: true }));
+    bundle.onResolve({ filter: /\/program\.cjs$/ }, ({ path }) => ({ path, external: true }));
   },
 });
 
 /**
- * Writes metastore-kv/testing for both module systems, and the server that they share. The server is CommonJS
- * without `import()`, which Jest does not support by default. It must be in the same folder as
- * password-worker.js.
+ * Writes metastore-kv/testing for both module systems. They take the server from the program, which is CommonJS without
+ * `import()`, as Jest needs by default.
  */
 async function buildTesting(dist) {
-  await build({
-    ...commonOptions,
-    entryPoints: [join(repository, "src/server/index.ts")],
-    outfile: join(dist, "server.cjs"),
-    format: "cjs",
-    minifyWhitespace: true,
-    supported: { "dynamic-import": false },
-    define: { "import.meta.url": "moduleUrl" },
-    banner: { js: '"use strict"; const moduleUrl = require("node:url").pathToFileURL(__filename).href;' },
-    plugins: [excludeUnusedModules],
-  });
-  for (const [format, folder, serverPath] of [
-    ["esm", "testing", "../server.cjs"],
-    ["cjs", "cjs/testing", "../../server.cjs"],
+  for (const [format, folder, programPath] of [
+    ["esm", "testing", "../program.cjs"],
+    ["cjs", "cjs/testing", "../../program.cjs"],
   ]) {
     await build({
       ...commonOptions,
@@ -71,9 +63,24 @@ async function buildTesting(dist) {
       outdir: join(dist, folder),
       format,
       banner: format === "esm" ? { js: defineRequire } : {},
-      plugins: [sharedBundles(serverPath)],
+      plugins: [sharedBundles(programPath)],
     });
   }
+}
+
+/** Removes the declarations in `folder` that no entry point imports, directly or indirectly, and the folders that are then empty. */
+function removeUnreachedDeclarations(folder) {
+  const reached = new Set([join(folder, "index.d.ts"), join(folder, "testing/index.d.ts")]);
+  for (const file of reached) {
+    for (const [, path] of readFileSync(file, "utf8").matchAll(
+      /(?:from |import |import\()"(\.[^"]*)\.[jt]s"/g,
+    ))
+      reached.add(join(dirname(file), `${path}.d.ts`));
+  }
+  const paths = readdirSync(folder, { recursive: true }).map((path) => join(folder, path));
+  const isNeeded = (path) =>
+    reached.has(path) || reached.values().some((file) => file.startsWith(path + sep));
+  for (const path of paths) if (!isNeeded(path)) rmSync(path, { recursive: true, force: true });
 }
 
 /**
@@ -89,8 +96,7 @@ function buildDeclarations(dist) {
   // The two versions report different errors, and the sources are checked with version 7.
   if (!isNative) flags.push("--noCheck");
   execFileSync(process.execPath, [compiler, ...flags], { cwd: repository, stdio: "inherit" });
-  // No public type refers to the server.
-  rmSync(join(dist, "cjs/server"), { recursive: true });
+  removeUnreachedDeclarations(join(dist, "cjs"));
   // The public types use those of Node, which a project loads only if its `types` option or a reference names them.
   const entry = join(dist, "cjs/index.d.ts");
   writeFileSync(entry, `/// <reference types="node" />\n${readFileSync(entry, "utf8")}`);

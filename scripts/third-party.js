@@ -84,7 +84,7 @@ function packagesOf(root, metafiles) {
 
 /**
  * Writes dist/sbom.cdx.json and dist/licenses.txt under `root`, for every package that is an input in one of
- * esbuild's `metafiles`. The SBOM has no timestamp or serial number, so that builds are reproducible.
+ * the `metafiles`. The SBOM has no timestamp or serial number, so that builds are reproducible.
  */
 export function writeThirdPartyFiles(root, metafiles) {
   const packages = packagesOf(root, metafiles);

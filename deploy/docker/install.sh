@@ -25,7 +25,7 @@ install deploy/docker/entrypoint.sh "$prefix/bin/metastore-entrypoint"
 install deploy/docker/healthcheck.sh "$prefix/bin/metastore-healthcheck"
 
 # The first runs write V8's code caches, which a container with a read-only file system could not do. A cache holds only
-# the functions that have run, so a member serves a write.
+# the functions that have run, so a member serves the most common commands.
 work=$(mktemp -d)
 "$prefix/bin/metastore" serve --data-dir "$work/member" --listen-client-urls http://127.0.0.1:0 \
   --listen-peer-urls http://127.0.0.1:0 2> "$work/log" &
@@ -35,7 +35,10 @@ until endpoint=$(grep -s '^serving the etcd API on' "$work/log"); do
   kill -0 $member || { cat "$work/log" && exit 1; }
   sleep 1
 done
-"$prefix/bin/metastore" put key value --endpoints "${endpoint##* }" --timeout 1m
+for command in "put key value" "get key" "cluster health" "cluster status" "member list"; do
+  # shellcheck disable=SC2086 # The command is split into its words.
+  "$prefix/bin/metastore" $command --endpoints "${endpoint##* }" --timeout 1m
+done
 kill $member
 wait $member
 chmod -R a+rX "$prefix"

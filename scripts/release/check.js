@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 import { checkFiles, checkLockfiles, checkThirdPartyFiles, checkVersions } from "./contents.js";
 import { checkPackageManager, installPackageManagers } from "./package-managers.js";
 import { freePort, node, setConfigFile, shell, whileRunning } from "./processes.js";
@@ -91,12 +91,13 @@ async function checkLibrary(file, load) {
   assert.equal(await node([file], project), "hello");
 }
 
-/** Uses the parts of the program that are in separate files. The dashboard is only loaded, as it needs a terminal. */
-async function checkSeparateBundles() {
+/** Uses parts of the program that are loaded late. The dashboard is only loaded, as it needs a terminal. */
+async function checkLateChunks() {
   await metastore(localPackage, "cert", "init", "n1=127.0.0.1");
   assert.match(readFileSync(join(scratch, "n1.pem"), "utf8"), /BEGIN CERTIFICATE/);
-  const dashboard = pathToFileURL(join(localPackage, "dist", "render-app.js"));
-  await node(["--eval", `import(${JSON.stringify(dashboard)})`], scratch);
+  const script = `const { chunkOf } = require(${JSON.stringify(join(localPackage, "dist", "program.cjs"))});
+    chunkOf("./chunk-yoga").compile().then(() => chunkOf("./chunk-render-app"));`;
+  await node(["--eval", script], scratch);
 }
 
 async function checkPlayground() {
@@ -117,7 +118,7 @@ const steps = {
   "The memory engine keeps a key across a crash": () => checkServer(localPackage, "memory"),
   "The library works with import": () => checkLibrary("library.mjs", "await import"),
   "The library works with require": () => checkLibrary("library.cjs", "require"),
-  "Certificates are created, and the dashboard loads": checkSeparateBundles,
+  "Certificates are created, and the dashboard loads": checkLateChunks,
   "The playground starts three members": checkPlayground,
   "RocksDB works in a local installation after the printed command": () => checkRocksDb(localPackage),
   "The global executable runs": () => {

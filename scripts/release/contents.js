@@ -52,8 +52,8 @@ export function checkFiles(installed) {
 }
 
 /**
- * Checks that the SBOM and the license texts cover every bundled package. The build derives both from esbuild's
- * metafiles, so this uses the source maps as an independent record.
+ * Checks that the SBOM and the license texts cover every bundled package. The build derives both from the
+ * bundlers' lists of inputs, so this uses the source maps as an independent record.
  */
 export function checkThirdPartyFiles(installed) {
   const dist = join(installed, "dist");

@@ -65,7 +65,6 @@ import { type Txn, toTxnRequest } from "./kv/txn.ts";
 import type { CallOptions, WriteCallOptions } from "./options.ts";
 import type { Scope } from "./scope.ts";
 import { type OperationOptions, startOperation } from "./undo-api/operation.ts";
-import { previewUndo, undoChanges } from "./undo-api/undo.ts";
 import type { UndoOptions, UndoPlan, UndoResult } from "./undo-api/undo-plan.ts";
 import type { WatchEvent } from "./watch/watch-event.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
@@ -451,7 +450,9 @@ export class Namespace {
    *
    * @experimental
    */
-  undo(id: string, options: UndoOptions & WriteCallOptions = {}): Promise<UndoResult> {
+  async undo(id: string, options: UndoOptions & WriteCallOptions = {}): Promise<UndoResult> {
+    // Most commands of the CLI never undo, and start faster without its engine.
+    const { undoChanges } = await import("./undo-api/undo.ts");
     return undoChanges(this, this.#scope, id, options);
   }
 
@@ -475,7 +476,8 @@ export class Namespace {
    *
    * @experimental
    */
-  previewUndo(id: string, options: UndoOptions = {}): Promise<UndoPlan> {
+  async previewUndo(id: string, options: UndoOptions = {}): Promise<UndoPlan> {
+    const { previewUndo } = await import("./undo-api/undo.ts");
     return previewUndo(this, this.#scope, id, options);
   }
 

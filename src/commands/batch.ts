@@ -10,7 +10,6 @@ import {
   linesOfStdin,
   noteFlag,
   type Output,
-  type PackageConfig,
   readInput,
   splitWords,
   withLineNumber,
@@ -68,7 +67,7 @@ The batch stops at the first command that fails and exits with that command's ex
   }
 
   async #runLines(lines: AsyncIterable<string>, out: Output, keepsGoing: boolean): Promise<void> {
-    const { runLine } = this.config as PackageConfig;
+    const { runLine } = this.config;
     let firstFailure = 0;
     let number = 0;
     for await (const line of lines) {

@@ -10,7 +10,7 @@ import {
   shells,
   splitLine,
 } from "../cli/framework/completion/index.ts";
-import { BaseCommand, type PackageConfig } from "../cli/framework/index.ts";
+import { BaseCommand } from "../cli/framework/index.ts";
 
 export default class Completion extends BaseCommand {
   static override summary = "Print a script that enables tab completion in a shell.";
@@ -44,7 +44,7 @@ Completion never asks for a password, and gives up on a cluster after 2s, or aft
     if (!flags.reply) return out.bytes(completionScripts[shell]);
     const { METASTORE_COMPLETE_LINE: text = "", METASTORE_COMPLETE_WORD: replaced = "" } = process.env;
     const line = splitLine(text, shell, process.env);
-    const definitions = await (this.config as PackageConfig).loadFull();
+    const definitions = await this.config.loadFull();
     await out.bytes(formatReply(shell, await complete(definitions, line, process.env), line, replaced));
     // A finished request counts as active until its callback returns.
     await nextLoopIteration();

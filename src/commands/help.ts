@@ -5,7 +5,6 @@ import {
   BaseCommand,
   commandNotFound,
   exitCodeMeanings,
-  type PackageConfig,
   showHelp,
 } from "../cli/framework/index.ts";
 
@@ -33,7 +32,7 @@ export default class HelpCommand extends BaseCommand {
       await out.table(["CODE", "MEANING"], rows);
       return;
     }
-    const config = await (this.config as PackageConfig).loadFull();
+    const config = await this.config.loadFull();
     const id = words.join(":");
     if (id !== "" && config.findCommand(id) === undefined && config.findTopic(id) === undefined) {
       commandNotFound({ id, config });

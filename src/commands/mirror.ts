@@ -1,6 +1,7 @@
 /** Implements `metastore mirror`, which copies a prefix to another cluster and keeps the copy current. */
 
 import { Flags } from "@oclif/core";
+import * as library from "../cli/framework/client-library.ts";
 import { diagnoseConnection } from "../cli/framework/errors/connection-diagnosis.ts";
 import {
   type ConnectionFlagValues,
@@ -37,7 +38,7 @@ import {
   verify,
 } from "../cli/mirror/index.ts";
 import { HeldSignals, questionFor } from "../cli/plans/index.ts";
-import * as library from "../client/index.ts";
+import type { MetaStoreClient } from "../client/index.ts";
 import { commandTextFor, type Invocation } from "../lib/text/command-text.ts";
 import type { Plan } from "../plan/index.ts";
 
@@ -91,7 +92,7 @@ The TLS and user flags apply to every cluster that is given as endpoints. So do 
     message: noteFlag,
   };
 
-  readonly #clients: library.MetaStoreClient[] = [];
+  readonly #clients: MetaStoreClient[] = [];
   /**
    * Maps each endpoint of the two mirrored clusters to the command-line flags that connect to it. Error hints use them
    * to suggest a command to run.

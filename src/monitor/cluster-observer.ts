@@ -14,7 +14,7 @@ import { withTimeout } from "./timeout.ts";
 
 export interface ObserverOptions extends PollTimeouts {
   /** The client library module. It is passed in so that commands that do not need it avoid its load time. */
-  readonly library: typeof import("../client/index.ts");
+  readonly library: Pick<typeof import("../client/index.ts"), "connect" | "parseEndpoints">;
   /** Client options, with the endpoints, TLS settings and credentials that the user specified. */
   readonly connect: ConnectOptions & { readonly tls?: TlsOptions };
 }

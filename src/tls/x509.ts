@@ -1,6 +1,6 @@
 /**
- * The parts of @peculiar/x509 that this folder uses. Import this module only with `await import()`: the build keeps it in a file
- * of its own (scripts/program.js), so that only processes that create a certificate or read a CRL load the library.
+ * The parts of @peculiar/x509 that this folder uses. Import this module only with `await import()`, so that
+ * only processes that create a certificate or read a CRL load the library.
  */
 import "reflect-metadata";
 

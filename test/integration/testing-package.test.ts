@@ -81,7 +81,7 @@ describe("metastore-kv/testing in the built package", function () {
     for (const file of ["dist/index.js", "dist/cjs/index.js"])
       assert.doesNotMatch(
         readFileSync(join(repositoryRoot, file), "utf8"),
-        /src\/(server|testing)\/|server\.cjs/,
+        /src\/(server|testing)\/|program\.cjs/,
       );
   });
 

@@ -104,7 +104,7 @@ const bans: readonly Ban[] = [
     title:
       "gives commands the client's connect() only through ConnectedCommand, which applies the resolved settings",
     pattern:
-      /(?<!typeof )import\("[./]+\/client\/index\.ts"\)(?!\.)|import (\* as \w+|\{[^}]*\bconnect\b[^}]*\}) from "[./]+\/client\/index\.ts"/,
+      /(?<!typeof )import\("[^"]*\/client(\/index|-library)\.ts"\)(?!\.)|import (\* as \w+|\{[^}]*\bconnect\b[^}]*\}) from "[^"]*\/client(\/index|-library)\.ts"/,
     appliesTo: (file) => file !== "src/index.ts",
     // Otherwise the paths of imports are removed.
     inComments: true,

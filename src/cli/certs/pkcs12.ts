@@ -1,6 +1,6 @@
 /**
- * Encodes PKCS#12 files (RFC 7292) with node-forge. Import this module only with `await import()`: the build keeps it in a
- * file of its own (scripts/program.js).
+ * Encodes PKCS#12 files (RFC 7292) with node-forge. Import this module only with `await import()`, because the library is
+ * large.
  *
  * The file uses 3DES, a SHA-1 MAC and salts of 8 bytes, because the keychain of macOS and older versions of Windows
  * reject AES and SHA-256. The library's `toPkcs12Asn1` accepts only RSA keys, so this module arranges the structure and

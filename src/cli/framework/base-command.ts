@@ -11,6 +11,7 @@ import type { Connected } from "./connected.ts";
 import { connectedInvocation } from "./contexts/forwarding.ts";
 import { resolveCluster } from "./contexts/selection.ts";
 import { givenValue, hideDashValues } from "./dash-values.ts";
+import type { PackageConfig } from "./dispatch/package-config.ts";
 import { throwIfGrantedLater } from "./errors/before-grant.ts";
 import { toErrorReport } from "./errors/error-report.ts";
 import { type ExitCode, ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-codes.ts";
@@ -47,6 +48,9 @@ export abstract class BaseCommand extends Command {
    * does not stop the command on a signal or when stdout is closed.
    */
   static readonly isService: boolean = false;
+
+  /** Only the members of `PackageConfig` exist. The rest of the type is what oclif's `Command` declares. */
+  declare config: PackageConfig & Command["config"];
 
   /**
    * If true, the command exits with code 0 when a write to stdout fails because the reader has closed the
@@ -284,7 +288,7 @@ export abstract class ConnectedCommand extends BaseCommand {
     this.#flags = { ...flags, userName: cluster.user?.name };
     this.#ignoredVariables = cluster.ignored;
     const options = { ...extra, ...(await connectOptionsOf(cluster, flags, readInput)) };
-    const library = securedLibrary(await import("../../client/index.ts"), options);
+    const library = securedLibrary(await import("./client-library.ts"), options);
     if (!this.sharesClient) destroyIdleClients();
     const client = takeClient(options) ?? library.connect(options);
     this.#connected = {

@@ -3,7 +3,7 @@
 import type { ConnectOptions } from "../../client/index.ts";
 import { type CliConnectOptions, withTlsRenewal } from "./flags.ts";
 
-export type ClientLibrary = typeof import("../../client/index.ts");
+export type ClientLibrary = typeof import("./client-library.ts");
 
 /** Returns the client library with a `connect` that renews certificates and does not fall back from TLS to plain text. */
 export function securedLibrary(library: ClientLibrary, given: CliConnectOptions): ClientLibrary {

@@ -8,7 +8,6 @@ export { countText, formatSize, hexId } from "../../lib/text/format.ts";
 export { BaseCommand, ConnectedCommand } from "./base-command.ts";
 export { type Connected, withNewClient } from "./connected.ts";
 export { commandNotFound } from "./dispatch/command-not-found.ts";
-export type { PackageConfig } from "./dispatch/package-config.ts";
 export { showHelp } from "./dispatch/top-level-args.ts";
 export { isForbidden, isTooLarge, quorumHint } from "./errors/error-report.ts";
 export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exit-codes.ts";

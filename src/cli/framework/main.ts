@@ -6,7 +6,6 @@ import { commandText, setInvocation } from "../../lib/text/command-text.ts";
 import type { BaseCommand } from "./base-command.ts";
 import { type CommandTable, findCommand, hasHelpFlag } from "./dispatch/command-table.ts";
 import { PackageConfig, type PackageOptions } from "./dispatch/package-config.ts";
-import { handleTopLevelArgs } from "./dispatch/top-level-args.ts";
 import {
   bugReport,
   type ErrorReport,
@@ -135,8 +134,11 @@ async function loadCommand(
   options: PackageOptions,
   commands: CommandTable,
 ): Promise<BaseCommand | undefined> {
-  const named = hasHelpFlag(argv) ? undefined : findCommand(commands, argv);
-  const found = named ?? (await handleTopLevelArgs(argv, options, commands));
+  let found = hasHelpFlag(argv) ? undefined : findCommand(commands, argv);
+  if (found === undefined) {
+    const { handleTopLevelArgs } = await import("./dispatch/top-level-args.ts");
+    found = await handleTopLevelArgs(argv, options, commands);
+  }
   if (found === undefined) return undefined;
   const { default: Command } = await found.load();
   const config = new PackageConfig(options, commands, (words) => runLine(words, options, commands));

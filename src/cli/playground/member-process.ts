@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { finished } from "node:stream/promises";
+import { standaloneUrl } from "../../lib/standalone-url.ts";
 import type { MemberPorts } from "./member-ports.ts";
 
 /** The executable and arguments that start this same program in a child process. */
@@ -33,12 +34,8 @@ const readyText = "serving the etcd API on";
 const stopMs = 5_000;
 const logTailCharacters = 4_096;
 
-// URL of the lifeline module, which stops a member when the playground dies. It is found from the root of src/ or
-// dist/, because in dist/ this file is bundled into another one. --import does not accept a Windows path.
-const lifelineUrl = import.meta.url.replace(
-  /^(.*\/(?:src|dist)\/).*\.c?([jt]s)$/,
-  "$1cli/playground/lifeline.$2",
-);
+/** The module that stops a member when the playground dies. --import does not accept a Windows path. */
+const lifelineUrl = standaloneUrl("cli/playground/lifeline").href;
 
 /**
  * A member of the local test cluster. It runs as a `metastore serve` child process that can be killed, paused

@@ -1,6 +1,17 @@
 import assert from "node:assert/strict";
-import { chownSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
@@ -42,23 +53,26 @@ describe("V8 code cache", () => {
     assert.deepEqual(cacheFiles(folder), first, "a cache that V8 rejected would have been rewritten");
   });
 
-  it("is extended once, by the first command that succeeds with a server", async () => {
+  const sizeOfCache = (): number => statSync(join(folder, readdirSync(folder)[0]!)).size;
+
+  it("is extended once by each new command, and once more when that first succeeds with a server", async () => {
     const server = await startTestServer();
     const run = (...args: string[]) => metastore([...args, "--endpoints", server.endpoint, "--timeout=30s"]);
     try {
       await runs();
-      const first = cacheFiles(folder);
-      await run("get", "missing");
-      assert.deepEqual(cacheFiles(folder), first);
-      await run("put", "k", "v");
-      const extended = cacheFiles(folder);
-      const [firstBytes, addedBytes] = [first, new Set(extended.keys()).difference(first)].map(
-        (names) => statSync(join(folder, [...names.keys()][0]!)).size,
-      );
-      assert.ok(addedBytes! > firstBytes!, `${addedBytes} bytes after ${firstBytes}`);
-      await run("get", "k");
-      await runs();
-      assert.deepEqual(cacheFiles(folder), extended);
+      let files = cacheFiles(folder);
+      for (const [words, isWritten] of [
+        ["get k", true],
+        ["get k", false],
+        ["put k v", true],
+        ["get k", true],
+        ["get k", false],
+        ["put k v", false],
+      ] as const) {
+        await run(...words.split(" "));
+        assert.equal(!isDeepStrictEqual(cacheFiles(folder), files), isWritten, words);
+        files = cacheFiles(folder);
+      }
     } finally {
       await server.stop();
     }
@@ -66,12 +80,26 @@ describe("V8 code cache", () => {
 
   it("is extended by the first member that has served, if the first run only printed the version", async () => {
     await metastore(["serve", "--version"]);
-    const first = cacheFiles(folder);
+    const firstBytes = sizeOfCache();
     await (await startTestServer()).stop();
-    const [firstBytes, addedBytes] = [first, new Set(cacheFiles(folder).keys()).difference(first)].map(
-      (names) => statSync(join(folder, [...names.keys()][0]!)).size,
-    );
-    assert.ok(addedBytes! > firstBytes!, `${addedBytes} bytes after ${firstBytes}`);
+    assert.ok(sizeOfCache() > 2 * firstBytes, `${sizeOfCache()} bytes after ${firstBytes}`);
+  });
+
+  it("is extended in the user's cache directory if the installation has a cache that the user cannot replace", async function () {
+    skipIf(this, process.geteuid?.() !== 0 && "requires root");
+    await metastore(["--version"]);
+    const root = await buildCli();
+    const own = temporaryFolder();
+    for (const path of [root, folder]) chmodSync(path, 0o755);
+    chownSync(own, 12345, 12345);
+    const options = { uid: 12345, gid: 12345, cwd: own, env: { XDG_CACHE_HOME: own } };
+    const run = () =>
+      execFileSync(process.execPath, [join(root, "bin/run.js"), "help", "exit-codes"], options);
+    run();
+    const first = cacheFiles(join(own, "metastore-kv"));
+    run();
+    assert.equal(first.size, 1);
+    assert.deepEqual(cacheFiles(join(own, "metastore-kv")), first);
   });
 
   it("is rewritten if it is corrupt", async () => {

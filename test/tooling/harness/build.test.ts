@@ -6,6 +6,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } fro
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buildInputs, hashSources, writeBuildStamp } from "../../../scripts/build-stamp.cjs";
+import { joinChunks } from "../../../scripts/join-chunks.js";
 import { until } from "../../support/harness/polling.ts";
 import { Program } from "../../support/harness/program.ts";
 import { repositoryRoot } from "../../support/harness/programs.ts";
@@ -27,10 +28,8 @@ describe("A clone", function () {
       if (!existsSync(join(root, path))) writeFileSync(join(root, path), "{}");
     writeFileSync(join(root, "src/a.ts"), "old");
     writeFileSync(join(root, "scripts/prepare.js"), 'console.error("prepare");');
-    writeFileSync(
-      join(root, "dist/program.cjs"),
-      '(function (exports) { exports.runProgram = async () => console.error("program"); })',
-    );
+    const code = 'exports.runProgram = async () => console.error("program");';
+    joinChunks([{ fileName: "chunk-program", code }], join(root, "dist/program.cjs"));
     writeBuildStamp(root, hashSources(root), new Date());
   }
 

@@ -1,6 +1,6 @@
 /**
  * The libraries that implement age, find AWS credentials and endpoints, sign S3 requests, classify their errors and connect through a
- * proxy. The build puts this module in a file of its own, which is imported on demand, so that other commands start quickly.
+ * proxy. This module is imported on demand, so that other commands start quickly.
  */
 
 export { partition } from "@aws-sdk/core/client";

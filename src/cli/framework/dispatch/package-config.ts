@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Config, type Interfaces, Plugin } from "@oclif/core";
+import type { Config, Interfaces } from "@oclif/core";
 import type { BatchFlags } from "../running-batch.ts";
 
 /**
@@ -23,35 +23,16 @@ export interface PackageOptions {
 }
 
 /** Maps a command name to a function that imports the module whose default export is the command's class. */
-type CommandLoaders = Readonly<Record<string, () => Promise<{ readonly default: object }>>>;
+export type CommandLoaders = Readonly<Record<string, () => Promise<{ readonly default: object }>>>;
 
 /**
- * Loads oclif's full configuration, which describes every command. The descriptions come from
- * oclif.manifest.json. Without that file they come from the commands themselves, which is slower.
+ * A minimal configuration for the oclif CLI framework, which is enough to run a command. It has only the members
+ * that oclif's `Command` uses, because loading oclif's `Config` and its search for commands, plugins and themes are slow.
  */
-export async function loadFullConfig(options: PackageOptions, commands: CommandLoaders): Promise<Config> {
-  // oclif would look for one file per command, but the build bundles the commands into a single file.
-  const plugin = Object.assign(new Plugin({ ...options, isRoot: true }), {
-    getCommandIDs: async () => Object.keys(commands).map((name) => name.replaceAll(" ", ":")),
-    findCommand: async (id: string) =>
-      Object.assign((await commands[id.replaceAll(":", " ")]!()).default, { id }),
-  }) as Plugin;
-  await plugin.load();
-  // Without SHELL, oclif reads the user's passwd entry, which a container's user id may not have.
-  const isShellUnset = process.env["SHELL"] === undefined;
-  if (isShellUnset) process.env["SHELL"] = "unknown";
-  try {
-    return await Config.load({ ...options, plugins: new Map([[plugin.name, plugin]]) });
-  } finally {
-    if (isShellUnset) delete process.env["SHELL"];
-  }
-}
+export class PackageConfig implements Pick<Config, "bin" | "version" | "runHook" | "scopedEnvVarKeys"> {
+  readonly bin: string;
+  readonly version: string;
 
-/**
- * A minimal configuration for the oclif CLI framework, which is enough to run a command. It avoids
- * `Config.load`, whose search for commands, plugins and themes takes about a tenth of a command's run time.
- */
-export class PackageConfig extends Config {
   /**
    * Runs another CLI command in this process and returns its exit code. `words` is the command line without
    * the program name.
@@ -65,23 +46,23 @@ export class PackageConfig extends Config {
   readonly filesRead: PackageOptions["filesRead"];
 
   constructor(options: PackageOptions, commands: CommandLoaders, runLine: PackageConfig["runLine"]) {
-    super({ ...options });
     this.runLine = runLine;
     this.workerPath = options.workerPath;
     this.filesRead = options.filesRead;
-    this.loadFull = () => loadFullConfig(options, commands);
+    this.loadFull = async () => (await import("./full-config.ts")).loadFullConfig(options, commands);
     const { version, oclif } =
       options.pjson ?? packageJsons.getOrInsertComputed(options.root, readPackageJson);
-    this.root = options.root;
     this.version = version;
     this.bin = oclif.bin ?? "";
   }
 
-  /**
-   * Overrides the hook runner of the oclif CLI framework to do nothing, because this program defines no
-   * hooks.
-   */
-  override runHook: Config["runHook"] = async () => ({ successes: [], failures: [] });
+  /** Does nothing, because this program defines no hooks. */
+  readonly runHook: Config["runHook"] = async () => ({ successes: [], failures: [] });
+
+  /** Returns no names, because this program uses none of oclif's environment variables. */
+  scopedEnvVarKeys(): string[] {
+    return [];
+  }
 }
 
 /** The package.json of each root. Each line of a batch has a configuration of its own. */

@@ -8,8 +8,9 @@ import { UsageError } from "../../../lib/errors.ts";
 import { commandText } from "../../../lib/text/command-text.ts";
 import { commandNotFound } from "./command-not-found.ts";
 import { type CommandTable, type FoundCommand, findCommand, hasHelpFlag } from "./command-table.ts";
+import { loadFullConfig } from "./full-config.ts";
 import { MetaStoreHelp, ShortHelp } from "./help.ts";
-import { loadFullConfig, type PackageOptions } from "./package-config.ts";
+import type { PackageOptions } from "./package-config.ts";
 
 /**
  * Handles a command line that cannot be run directly, such as no arguments, `--help`, `--version`, a command

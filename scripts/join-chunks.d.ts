@@ -1,0 +1,1 @@
+export function joinChunks(chunks: readonly { fileName: string; code: string }[], path: string): void;

@@ -1,0 +1,26 @@
+/** Loads oclif's own configuration, which only help and completion need. */
+
+import { Config, Plugin } from "@oclif/core";
+import type { CommandLoaders, PackageOptions } from "./package-config.ts";
+
+/**
+ * Loads oclif's full configuration, which describes every command. The descriptions come from
+ * oclif.manifest.json. Without that file they come from the commands themselves, which is slower.
+ */
+export async function loadFullConfig(options: PackageOptions, commands: CommandLoaders): Promise<Config> {
+  // oclif would look for one file per command, but the build bundles the commands into a single file.
+  const plugin = Object.assign(new Plugin({ ...options, isRoot: true }), {
+    getCommandIDs: async () => Object.keys(commands).map((name) => name.replaceAll(" ", ":")),
+    findCommand: async (id: string) =>
+      Object.assign((await commands[id.replaceAll(":", " ")]!()).default, { id }),
+  }) as Plugin;
+  await plugin.load();
+  // Without SHELL, oclif reads the user's passwd entry, which a container's user id may not have.
+  const isShellUnset = process.env["SHELL"] === undefined;
+  if (isShellUnset) process.env["SHELL"] = "unknown";
+  try {
+    return await Config.load({ ...options, plugins: new Map([[plugin.name, plugin]]) });
+  } finally {
+    if (isShellUnset) delete process.env["SHELL"];
+  }
+}
