@@ -19,7 +19,14 @@ import type { KeyMessage } from "../cli/framework/output/key-json.ts";
 import { listText, type Pages } from "../cli/framework/output/list-text.ts";
 import type { Output } from "../cli/framework/output/output.ts";
 import { withProgress } from "../cli/framework/terminal/progress.ts";
-import { isCompacted, PastStore, readKeys, reportLateTimes } from "../cli/past/index.ts";
+import {
+  ErasedKeys,
+  isCompacted,
+  isErased,
+  PastStore,
+  readKeys,
+  reportLateTimes,
+} from "../cli/past/index.ts";
 import { namespaceOf, SpillFile } from "../cli/plans/index.ts";
 import {
   BACKUP_ID,
@@ -36,7 +43,7 @@ import {
   textFormats,
   writeDirectory,
 } from "../cli/transfer/index.ts";
-import { KeyRange } from "../client/index.ts";
+import { KeyRange, KeyValue } from "../client/index.ts";
 import { type KeySet, keySetOf } from "../history/index.ts";
 import { fromBytes, toBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -53,7 +60,7 @@ All formats record the cluster, its timeline and the revision, so that an import
 
 With --plain, the output has only keys and values, so equal data gives equal bytes. Keys with a lease are left out. In the env format, the keys are named and checked as by run, so db/host becomes DB_HOST.
 
-With --rev or --at, a compacted state is read from the change log, or on etcd from a recorder's directory. A still older one is read from the archive of the context, and is imported like a backup. With --archive, no server is contacted. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force.
+With --rev or --at, a compacted state is read from the change log, or on etcd from a recorder's directory. A still older one is read from the archive of the context, and is imported like a backup. A key whose value has been erased is left out: the export is then marked as incomplete, or fails with --plain, and the exit code is 6. With --archive, no server is contacted. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force.
 
 If there is no key to export, nothing is written and the exit code is 3. If the export fails, stdout is empty or ends with a syntax error, --file is left unchanged, and --dir is unchanged or contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
   static override examples = [
@@ -152,29 +159,38 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     const point = { ...source.point, filter };
     let count = 0;
     let leased = 0;
+    const erased = new ErasedKeys();
     await withProgress(out, "exporting", async (progress) => {
       progress.total = source.count;
       async function* pages(): AsyncGenerator<readonly KeyMessage[]> {
         for await (const page of source.pages) {
-          const wanted = filter === undefined ? page : page.filter(({ key }) => selected.has(key));
-          const kept = keepsLeased ? wanted : wanted.filter(({ lease }) => lease === 0n);
+          const wanted =
+            filter === undefined ? page : page.filter(({ message }) => selected.has(message.key));
+          const lasting = keepsLeased ? wanted : wanted.filter(({ lease }) => lease === 0n);
+          if (flags.plain) assertNotErased(lasting);
+          const kept = erased.without(lasting);
           count += kept.length;
-          leased += wanted.length - kept.length;
-          yield kept;
+          leased += wanted.length - lasting.length;
+          yield kept.map(({ message }) => message);
           if (!(isStdout && out.isTerminal)) progress.advance(page.length);
         }
+        // This leaves the directory with its mark of an unfinished export.
+        if (flags.dir !== undefined) erased.assertNone(out, "export");
       }
       if (flags.dir !== undefined)
         return writeDirectory(flags.dir, prefix, asBuffers(pages()), flags.plain ? undefined : point);
       const layout =
-        plainLayout ?? format.layout({ prefix: fromBytes(prefix), point, isIncomplete: () => false });
+        plainLayout ??
+        format.layout({ prefix: fromBytes(prefix), point, isIncomplete: () => erased.count > 0 });
       const chunks = listText(pages(), layout);
       return file === undefined ? exportToStdout(out, chunks, formatName) : replaceFile(file, chunks);
     });
+    if (count === 0) erased.assertNone(out, "export");
     if (count === 0) throw nothingToExport(prefix, filter, leased, snapshot);
     if (leased > 0) out.notice(`Left out ${countText(leased, "key")} with a lease; ${LEASE_HINT}.`);
     if (out.isJson && !isStdout)
-      await out.json({ revision: point.revision, count, ...(leased > 0 && { leased }) });
+      await out.json({ revision: point.revision, count, ...(leased > 0 && { leased }), ...erased.fields });
+    erased.assertNone(out, "export");
     out.remark(`exported ${countText(count, "key")} · rev ${point.revision}`);
   }
 
@@ -189,7 +205,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
       const { readArchivedKeys } = await import("../cli/transfer/archived-keys.ts");
       const options = { location: location!, namespace, prefix, point: flags, timelines, out };
       const { revision, kvs } = await readArchivedKeys(options);
-      return { point: { clusterId: BACKUP_ID, revision }, count: kvs.length, pages: [kvs.map(messageOf)] };
+      return { point: { clusterId: BACKUP_ID, revision }, count: kvs.length, pages: [kvs] };
     };
     if (flags.archive !== undefined) return await readArchive();
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
@@ -199,17 +215,16 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     await reportLateTimes(out, store, flags.at);
     // A user who may read only what the patterns select must not be asked for more.
     const [first, ...others] = selected.ranges.map(({ key, rangeEnd }) => new KeyRange(key, rangeEnd));
-    const keys = await readKeys(store, first!, flags).catch((error) => {
+    const keys = await readKeys(store, first!, flags, { acceptsErased: true }).catch((error) => {
       if (location === undefined || !isCompacted(error)) throw error;
     });
     if (keys === undefined) return await readArchive(await client.maintenance.timelines());
     const { revision, count, origin, pages } = keys;
     const point = namespacedPoint({ ...origin, revision }, namespaceOf(connected));
-    async function* exported(): AsyncGenerator<KeyMessage[]> {
-      for await (const kvs of pages) yield kvs.map(messageOf);
+    async function* exported(): AsyncGenerator<readonly KeyValue[]> {
+      yield* pages;
       for (const range of others)
-        for await (const kvs of (await readKeys(store, range, { rev: revision })).pages)
-          yield kvs.map(messageOf);
+        yield* (await readKeys(store, range, { rev: revision }, { acceptsErased: true })).pages;
     }
     return { point, count: others.length === 0 ? count : undefined, pages: exported() };
   }
@@ -242,7 +257,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     }).finally(() => backup.close());
     const revision = flags.rev || report.revision;
     assertContains(report, revision);
-    const pages = Iterator.from(keys).map((kv) => [kv]);
+    const pages = Iterator.from(keys).map((kv) => [new KeyValue(kv)]);
     return { point: { clusterId: BACKUP_ID, revision }, count: undefined, pages };
   }
 
@@ -265,10 +280,20 @@ interface ExportSource {
   readonly point: ExportPoint;
   /** Number of keys in all pages, if it is known. */
   readonly count: number | undefined;
-  readonly pages: Pages<KeyMessage>;
+  readonly pages: Pages<KeyValue>;
 }
 
-const messageOf = ({ message }: { readonly message: KeyMessage }): KeyMessage => message;
+/** @throws CommandError (exit code 6) for an erased value, because a plain export cannot say that it lacks one. */
+function assertNotErased(kvs: readonly KeyValue[]): void {
+  const kv = kvs.find(isErased);
+  if (kv === undefined) return;
+  throw new CommandError(
+    "CONDITION_FAILED",
+    exitCode.conditionFailed,
+    `cannot export key ${quotedKey(kv.key)}: "compact --forget" has erased its earlier value`,
+    "leave the key out with --exclude, or omit --plain for an export that is marked as incomplete",
+  );
+}
 
 async function* asBuffers(pages: Pages<KeyMessage>): AsyncGenerator<{ key: Buffer; value: Buffer }> {
   for await (const page of pages)

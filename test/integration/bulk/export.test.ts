@@ -99,6 +99,25 @@ describe("metastore export", function () {
     assert.match(await run("metastore export app/ --match motd", 3), /must match the whole key/);
   });
 
+  it("leaves out only an erased value, exits with 6, and marks the export so that --prune rejects it", async () => {
+    await client.put("s/A", "1");
+    await client.put("s/PASSWORD", "leaked");
+    const { revision } = (await client.kv.put("s/Z", "2")).header;
+    await client.put("s/PASSWORD", "rotated");
+    await run("metastore compact --forget --match s/PASSWORD --yes");
+    const past = `metastore export s/ --rev ${revision}`;
+    for (const format of textFormats) {
+      assert.match(await run(`${past} --file out.${format}`, 6), /erased: "s\/PASSWORD"/);
+      assert.match(await run(`metastore import out.${format} --prefix s/ --prune --yes`, 2), /incomplete/);
+      assert.match(await run(`metastore import out.${format} --prefix s/ --partial`), /2 unchanged/);
+    }
+    await run(`${past} --dir out`, 6);
+    assert.deepEqual(fs.readdirSync(join(folder, "out")), ["%incomplete", "%source", "A", "Z"]);
+    assert.match(await run(`${past} --plain --file plain.env`, 6), /"s\/PASSWORD"/);
+    assert.ok(!fs.existsSync(join(folder, "plain.env")));
+    assert.equal(await run(`${past} --plain --format env --exclude s/PASSWORD`), "A=1\nZ=2\n");
+  });
+
   it("leaves a file untouched until its bytes change, and then keeps its mode", async () => {
     const path = join(folder, "app.env");
     const render = () => run("metastore export app/ --plain --file app.env");
