@@ -1,7 +1,14 @@
 /** Sets of keys: those that a user selects by prefixes and patterns, and those of a plan. */
 
 import type { Interval } from "../lib/api/change-query.ts";
-import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../lib/text/byte-string.ts";
+import {
+  type ByteString,
+  EMPTY,
+  keyAfter,
+  OPEN_END,
+  prefixEnd,
+  sharedLengthOf,
+} from "../lib/text/byte-string.ts";
 
 /** Maximum number of ranges in a query for the keys of a plan. Against etcd, each range needs a watch. */
 const COVER_RANGES_MAX = 32;
@@ -102,13 +109,6 @@ export function coverOf(items: Iterable<{ readonly key: ByteString }>): KeySet {
     has: (key) => keys?.has(key) ?? true,
     leavesOut: () => false,
   };
-}
-
-/** Returns the length of the common start of two keys. */
-function sharedLengthOf(left: string, right: string): number {
-  let length = 0;
-  while (length < left.length && left[length] === right[length]) length++;
-  return length;
 }
 
 function isBelow(key: ByteString, end: ByteString): boolean {

@@ -1,6 +1,7 @@
 /** Reads a range in pages at one revision, and fits the pages to the size of the values and the speed of the link. */
 
 import { EMPTY, keyAfter } from "../../lib/bytes.ts";
+import { PageBounds } from "../../lib/page-bounds.ts";
 import { MetaStoreError } from "../errors.ts";
 import { KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
@@ -11,6 +12,8 @@ import { readRangeAt } from "./past-range.ts";
 
 /** Maximum number of keys in a page, unless the caller chooses another. */
 export const defaultPageSize = 1_000;
+/** Maximum number of keys in a page of the CLI, which reads whole ranges. */
+export const bulkPageSize = 5_000;
 /** The largest page that the client aims for, in bytes. etcd's API can limit a page only by its number of keys. */
 const pageBytesMax = 4 * 1024 * 1024;
 /** The smallest page that the client aims for, in bytes. The duration of a smaller page is mostly latency. */
@@ -80,10 +83,11 @@ export class Pager {
     const { clock, kv } = this.#scope;
     const { keysOnly = false, changeLog, acceptsThinned } = this.#options;
     let { key, rangeEnd } = toInterval(target);
+    const bounds = new PageBounds(key, rangeEnd);
     let limit = this.#firstLimit;
     let count: number | undefined;
     for (;;) {
-      const range = new KeyRange(key, rangeEnd);
+      const range = new KeyRange(key, bounds.end);
       const options = { keysOnly, limit, revision, timeoutMs: this.#timeoutMs, ...(signal && { signal }) };
       const startedAtMs = clock.nowMs();
       let result: RangeResult;
@@ -104,13 +108,20 @@ export class Pager {
       }
       const durationMs = clock.nowMs() - startedAtMs;
       revision ||= result.header.revision;
+      const isFirst = count === undefined;
       count ??= result.count;
-      const last = result.kvs.at(-1);
-      const { clusterId, timelineId } = result.header;
-      yield { kvs: result.kvs, revision, count, clusterId, timelineId };
-      if (!result.more || last === undefined || rangeEnd === EMPTY) return;
-      key = keyAfter(last.message.key);
-      limit = Math.min(this.#pageSize, limit * pageGrowthMax, this.#fittingCount(result.kvs, durationMs));
+      const {
+        kvs,
+        header: { clusterId, timelineId },
+      } = result;
+      if (isFirst || kvs.length > 0) yield { kvs, revision, count, clusterId, timelineId };
+      if (rangeEnd === EMPTY) return;
+      const last = kvs.at(-1);
+      if (last !== undefined) {
+        key = keyAfter(last.message.key);
+        limit = Math.min(this.#pageSize, limit * pageGrowthMax, this.#fittingCount(kvs, durationMs));
+      }
+      if (!bounds.advance(result, key)) return;
     }
   }
 

@@ -42,6 +42,13 @@ export function prefixEnd(prefix: ByteString): ByteString {
   return OPEN_END;
 }
 
+/** Returns the length of the common start of two keys. */
+export function sharedLengthOf(left: string, right: string): number {
+  let length = 0;
+  while (length < left.length && left[length] === right[length]) length++;
+  return length;
+}
+
 /** Returns true if the range [start, rangeEnd) contains every possible key. The smallest key is a zero byte. */
 export function isEveryKey(start: ByteString, rangeEnd: ByteString): boolean {
   return start <= "\0" && rangeEnd === OPEN_END;
