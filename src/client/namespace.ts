@@ -36,7 +36,7 @@ import {
   undoReach,
 } from "./keys/commit-times.ts";
 import { type Listing, type ListOptions, listKeys, readPages } from "./keys/list.ts";
-import type { Page } from "./keys/pager.ts";
+import { bulkPageSize, type Page } from "./keys/pager.ts";
 import { type GetOptions, readKey } from "./keys/read.ts";
 import { View } from "./keys/view.ts";
 import {
@@ -397,9 +397,18 @@ export class Namespace {
   /** @internal Lists a range at a revision that may be compacted. The count of the pages is then -1. */
   pastPages(
     range: KeyRange,
-    options: { readonly revision: number; readonly keysOnly: boolean; readonly acceptsThinned?: boolean },
+    options: {
+      readonly revision: number;
+      readonly keysOnly: boolean;
+      readonly acceptsThinned?: boolean;
+      readonly limit?: number | undefined;
+    },
   ): AsyncGenerator<Page, void> {
-    return readPages(this.#scope, "list", range, { ...options, changeLog: "uncounted" });
+    return readPages(this.#scope, "list", range, {
+      changeLog: "uncounted",
+      pageSize: bulkPageSize,
+      ...options,
+    });
   }
 
   /**

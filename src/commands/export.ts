@@ -18,6 +18,7 @@ import { escapeControls, quotedKey } from "../cli/framework/output/escape.ts";
 import type { KeyMessage } from "../cli/framework/output/key-json.ts";
 import { listText, type Pages } from "../cli/framework/output/list-text.ts";
 import type { Output } from "../cli/framework/output/output.ts";
+import { readAhead } from "../cli/framework/output/read-ahead.ts";
 import { withProgress } from "../cli/framework/terminal/progress.ts";
 import {
   ErasedKeys,
@@ -177,12 +178,14 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
         // This leaves the directory with its mark of an unfinished export.
         if (flags.dir !== undefined) erased.assertNone(out, "export");
       }
+      // A backup has a page for each key, and no server to wait for.
+      const kvs = snapshot !== undefined || (isStdout && out.isTerminal) ? pages() : readAhead(pages());
       if (flags.dir !== undefined)
-        return writeDirectory(flags.dir, prefix, asBuffers(pages()), flags.plain ? undefined : point);
+        return writeDirectory(flags.dir, prefix, asBuffers(kvs), flags.plain ? undefined : point);
       const layout =
         plainLayout ??
         format.layout({ prefix: fromBytes(prefix), point, isIncomplete: () => erased.count > 0 });
-      const chunks = listText(pages(), layout);
+      const chunks = listText(kvs, layout);
       return file === undefined ? exportToStdout(out, chunks, formatName) : replaceFile(file, chunks);
     });
     if (count === 0) erased.assertNone(out, "export");

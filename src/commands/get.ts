@@ -4,27 +4,25 @@ import { Flags } from "@oclif/core";
 import {
   ConnectedCommand,
   changesFlag,
-  countText,
   hexId,
   keyArg,
   keyArgument,
   keyNotFound,
-  keyText,
   noticePrefix,
   type Output,
   pointFlags,
   quotedKey,
   resolveRevision,
   targetFlags,
-  toLine,
-  toPutRecord,
   toTarget,
   toText,
   wholeNumberFlag,
 } from "../cli/framework/index.ts";
+import type { PagedRange } from "../cli/framework/output/range-printer.ts";
 import type { PastKeys } from "../cli/past/index.ts";
-import type { KeyRange, KeyValue, MetaStoreError, RangeOptions, RangeResult } from "../client/index.ts";
+import type { KeyRange, KeyValue, MetaStoreClient, MetaStoreError, RangeOptions } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 
 const sortFields = {
   key: "key",
@@ -35,14 +33,16 @@ const sortFields = {
 } as const;
 const sortKeys = Object.keys(sortFields);
 type SortKey = keyof typeof sortFields;
-type Result = Omit<RangeResult, "header"> & { readonly header: { readonly revision: number } };
+
+/** The largest page of a range, in bytes. Any one key fits, and a page of unexpectedly large values is requested again in parts. */
+const PAGE_BYTES_MAX = limits.valueBytesMax + 1_048_576;
 
 export default class Get extends ConnectedCommand {
   static override summary = "Read a key or a range of keys.";
   static override description =
     `For a single key, prints the value. In a pipe, the default output is exactly the stored bytes. On a terminal, control characters are escaped unless --raw is set. For a range, prints a table on a terminal and otherwise one KEY<TAB>VALUE line per key. The key is printed as by ls. In the value, tabs, newlines, backslashes and control characters are escaped as in C.
 
-With --rev or --at, a compacted state is read from the change log. Exits with code 3 if a single key does not exist. An empty range is not an error.`;
+A range in key order is printed while it is read, in pages at one revision. If the command fails, its output is incomplete. With --rev or --at, a compacted state is read from the change log. Exits with code 3 if a single key does not exist. An empty range is not an error.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/color",
     "<%= config.bin %> <%= command.id %> config/ --prefix",
@@ -107,7 +107,9 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
       throw new UsageError("the key is empty", 'to read all keys, use get "" --prefix');
     }
     const sort = flags.sort === undefined ? undefined : toSort(flags.sort);
-    const connected = await this.connect(flags);
+    const isInKeyOrder = sort === undefined || (sort.by === "key" && sort.order === "ascend");
+    const isPaged = isRange && isInKeyOrder && !flags.count && !flags.serializable;
+    const connected = await this.connect(flags, isPaged ? { maxResponseBytes: PAGE_BYTES_MAX } : {});
     const { client, library } = connected;
     const target = toTarget(library, args.key, args.rangeEnd, flags);
     const options = {
@@ -117,51 +119,109 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
       serializable: flags.serializable,
       ...(sort === undefined ? {} : { sort }),
     };
-    const read = async (): Promise<Result> =>
-      client.kv.range(target, { ...options, revision: (await resolveRevision(client, flags)) ?? 0 });
-    const readPast = async (error: MetaStoreError): Promise<Result> => {
+    const range = target instanceof library.KeyRange ? target : undefined;
+    const read = async (): Promise<PagedRange> => {
+      const revision = (await resolveRevision(client, flags)) ?? 0;
+      if (isPaged && range !== undefined) return await readInPages(client, range, { ...options, revision });
+      const { header, count, more, kvs } = await client.kv.range(target, { ...options, revision });
+      return { revision: header.revision, count, more, pages: [kvs] };
+    };
+    const readPast = async (error: MetaStoreError): Promise<PagedRange> => {
       const { isCompacted, PastStore, rangeOfKey, readKeys, reportLateTimes } = await import(
         "../cli/past/index.ts"
       );
       const needsRecordedTime = error.code === "UNIMPLEMENTED" && connected.changesPath !== undefined;
       if (!isCompacted(error) && !needsRecordedTime) throw error;
-      const range = isRange ? (target as KeyRange) : rangeOfKey(args.key);
+      const keys = range ?? rangeOfKey(args.key);
       const keysOnly = (flags.keys || flags.count) && sort?.by !== "value";
       const store = await PastStore.open(connected);
       await reportLateTimes(out, store, flags.at);
-      return toResult(await readKeys(store, range, flags, { keysOnly }), options);
+      const past = await readKeys(store, keys, flags, { keysOnly });
+      if (!isInKeyOrder) return await sorted(past, options);
+      if (flags.count) return limited(past, await countOf(past), 0);
+      // The count is printed before the keys, and a recorder's files have none.
+      const count = await countOf(await readKeys(store, keys, { rev: past.revision }, { keysOnly: true }));
+      return limited(past, count, options.limit);
     };
     const result = await (flags.rev || flags.at ? read().catch(readPast) : read());
     if (flags.count) {
       await (out.isJson
-        ? out.json({ revision: result.header.revision, count: result.count })
+        ? out.json({ revision: result.revision, count: result.count })
         : out.line(String(result.count)));
       if (!isRange && result.count === 0)
         await noticePrefix(connected, out, { name: "get", key: args.key, parsed });
       return;
     }
-    if (!isRange && result.kvs.length === 0) {
+    if (!isRange && result.count === 0) {
       const message = `key ${quotedKey(args.key)} does not exist`;
       throw await keyNotFound(connected, { name: "get", key: args.key, parsed }, message);
     }
-    if (out.isJson && !flags.raw) await printJson(out, result, flags.keys);
-    else if (isRange || flags.keys) await printRange(out, result, flags.keys);
-    else await printOne(out, result.kvs[0]!, flags.raw);
+    if (isRange || flags.keys || (out.isJson && !flags.raw)) {
+      const { printRange } = await import("../cli/framework/output/range-printer.ts");
+      await printRange(out, result, flags.keys);
+    } else for await (const kvs of result.pages) for (const kv of kvs) await printOne(out, kv, flags.raw);
   }
 }
 
+/** Reads the first page, which has the revision and the count, and leaves the others to the caller. */
+async function readInPages(
+  client: MetaStoreClient,
+  range: KeyRange,
+  {
+    revision,
+    keysOnly,
+    limit,
+  }: { readonly revision: number; readonly keysOnly: boolean; readonly limit: number },
+): Promise<PagedRange> {
+  // This request fails for a compacted revision, and has the store's current revision, which the result reports.
+  const current = revision === 0 ? undefined : await client.kv.range(range, { revision, countOnly: true });
+  const rest = client.pastPages(range, { revision, keysOnly, limit: limit || undefined });
+  const first = (await rest.next()).value!;
+  async function* pages(): AsyncGenerator<readonly KeyValue[]> {
+    yield first.kvs;
+    for await (const { kvs } of rest) yield kvs;
+  }
+  return limited(
+    { revision: (current?.header ?? first).revision, pages: pages() },
+    (current ?? first).count,
+    limit,
+  );
+}
+
+/** Applies `--limit` to `count` keys. */
+function limited(
+  { revision, pages }: Pick<PagedRange, "revision" | "pages">,
+  count: number,
+  limit: number,
+): PagedRange {
+  async function* firstPages(): AsyncGenerator<readonly KeyValue[]> {
+    let remaining = limit;
+    for await (const page of pages) {
+      yield page.slice(0, remaining);
+      remaining -= page.length;
+      if (remaining <= 0) return;
+    }
+  }
+  const more = limit > 0 && count > limit;
+  return { revision, count, more, pages: more ? firstPages() : pages };
+}
+
+async function countOf({ pages }: PastKeys): Promise<number> {
+  let count = 0;
+  for await (const page of pages) count += page.length;
+  return count;
+}
+
 /** Sorts and limits keys from the change log as a server does. */
-async function toResult({ revision, pages }: PastKeys, { sort, limit }: RangeOptions): Promise<Result> {
-  const kvs: KeyValue[] = [];
-  for await (const page of pages) kvs.push(...page);
+async function sorted({ revision, pages }: PastKeys, { sort, limit = 0 }: RangeOptions): Promise<PagedRange> {
+  const kvs = (await Array.fromAsync(pages)).flat();
   const field = sortFields[sort?.by ?? "key"];
   const sign = sort?.order === "descend" ? -1 : 1;
   kvs.sort(
     ({ message: left }, { message: right }) =>
       sign * (Number(left[field] > right[field]) - Number(left[field] < right[field])),
   );
-  const shown = limit ? kvs.slice(0, limit) : kvs;
-  return { header: { revision }, count: kvs.length, kvs: shown, more: shown.length < kvs.length };
+  return limited({ revision, pages: [kvs] }, kvs.length, limit);
 }
 
 function toSort(text: string): NonNullable<RangeOptions["sort"]> {
@@ -174,40 +234,6 @@ function toSort(text: string): NonNullable<RangeOptions["sort"]> {
     );
   }
   return { by: name as SortKey, order: order === "asc" ? "ascend" : "descend" };
-}
-
-async function printJson(out: Output, result: Result, isKeysOnly: boolean): Promise<void> {
-  if (out.format === "jsonl") {
-    const toRecord = (kv: KeyValue) =>
-      toPutRecord(kv, { revealsSecrets: true, isKeysOnly, hasMore: result.more || kv !== result.kvs.at(-1) });
-    await out.jsonLines(result.kvs.values().map(toRecord));
-    return;
-  }
-  await out.json({
-    revision: result.header.revision,
-    count: result.count,
-    more: result.more,
-    kvs: result.kvs.map((kv) => toPutRecord(kv, { revealsSecrets: true, isKeysOnly })),
-  });
-}
-
-async function printRange(out: Output, result: Result, isKeysOnly: boolean): Promise<void> {
-  if (out.format === "table" && !isKeysOnly) {
-    const rows = result.kvs.map((kv) => [
-      keyText(kv.key),
-      String(kv.revision),
-      String(kv.version),
-      kv.lease === 0n ? "-" : hexId(kv.lease),
-      toLine(kv.value),
-    ]);
-    await out.table(["KEY", "REV", "VERSION", "LEASE", "VALUE"], rows);
-  } else {
-    const lineOf = (kv: KeyValue) =>
-      isKeysOnly ? keyText(kv.key) : `${keyText(kv.key)}\t${toLine(kv.value)}`;
-    await out.lines(result.kvs.values().map(lineOf));
-  }
-  const shown = result.more ? `${result.kvs.length} of ${result.count} keys` : countText(result.count, "key");
-  out.remark(`${shown} · rev ${result.header.revision}`);
 }
 
 async function printOne(out: Output, kv: KeyValue, isRaw: boolean): Promise<void> {

@@ -8,7 +8,6 @@ import {
   type Levels,
   separatorFlag,
   subPrefixesOf,
-  toEntryRecord,
 } from "../cli/browse/index.ts";
 import {
   ConnectedCommand,
@@ -18,7 +17,12 @@ import {
   prefixArg,
   resolveRevision,
 } from "../cli/framework/index.ts";
-import { ListPrinter } from "../cli/framework/output/list-printer.ts";
+import { keyLine } from "../cli/framework/output/escape.ts";
+import type { JsonRecord } from "../cli/framework/output/json-records.ts";
+import { jsonField } from "../cli/framework/output/key-json.ts";
+import { type ListLayout, linesLayout, printList } from "../cli/framework/output/list-text.ts";
+import type { Output } from "../cli/framework/output/output.ts";
+import { readAhead } from "../cli/framework/output/read-ahead.ts";
 import { fromBytes, toBytes } from "../lib/bytes.ts";
 
 /** The default limit of a tree, which is held in memory until it is complete. */
@@ -67,24 +71,55 @@ Every command accepts a key as it is printed here. Control characters and the by
     this.pastRange = connected.library.prefix(args.prefix ?? "");
     const hierarchy = new Hierarchy(connected, levels, await resolveRevision(connected.client, flags));
     const limit = flags.limit ?? (flags.tree ? TREE_ENTRIES_MAX : undefined);
-    const list = new ListPrinter(out, "entries");
-    const tree: HierarchyEntry[] | undefined = flags.tree && !out.isJson ? [] : undefined;
     let count = 0;
     let more = false;
-    for await (const entry of hierarchy.entries()) {
-      more = count === limit;
-      if (more) break;
-      if (tree === undefined) await list.add(toEntryRecord(entry), keyText(toBytes(entry.path)));
-      else tree.push(entry);
-      count++;
+    async function* pages(): AsyncGenerator<HierarchyEntry[]> {
+      for await (const page of hierarchy.pages()) {
+        const shown = limit === undefined ? page : page.slice(0, limit - count);
+        count += shown.length;
+        more = shown.length < page.length;
+        yield shown;
+        if (more) return;
+      }
     }
-    if (tree !== undefined)
+    if (flags.tree && !out.isJson) {
+      const tree = (await Array.fromAsync(pages())).flat();
       await out.line([keyText(toBytes(levels.prefix)) || ".", ...treeLines(tree, levels)].join("\n"));
-    await list.end({ ...(limit === undefined ? {} : { more }), revision: hierarchy.revision });
+    } else {
+      const lastFields = () => ({ ...(limit === undefined ? {} : { more }), revision: hierarchy.revision });
+      await printList(out, out.isTerminal ? pages() : readAhead(pages()), await layoutOf(out, lastFields));
+    }
     if (more && out.format !== "json")
       out.notice(`Only the first ${limit} entries are shown. Use --depth, or raise --limit.`);
     out.remark(`${count} ${count === 1 ? "entry" : "entries"} · rev ${hierarchy.revision}`);
   }
+}
+
+/** @param lastFields - Returns the fields that follow the entries in a JSON or YAML document. */
+async function layoutOf(out: Output, lastFields: () => JsonRecord): Promise<ListLayout<HierarchyEntry>> {
+  if (!out.isJson) return linesLayout(({ path }) => `${keyLine(path)}\n`);
+  if (out.isYaml) {
+    const { toYaml } = await import("../lib/text/yaml.ts");
+    const { yamlField } = await import("../cli/framework/output/key-yaml.ts");
+    return {
+      opening: "---\nentries:\n",
+      separator: "",
+      item: ({ type, path }) => `- type: ${type}\n${yamlField(type, path, "  ")}`,
+      closing: () => toYaml(lastFields()),
+      empty: () => `---\n${toYaml({ entries: [], ...lastFields() })}`,
+    };
+  }
+  const style = { escapesControls: out.isTerminal || out.format === "json" };
+  const record = ({ type, path }: HierarchyEntry) => `{"type":"${type}",${jsonField(type, path, style)}}`;
+  if (out.format === "jsonl") return linesLayout((entry) => `${record(entry)}\n`);
+  return {
+    opening: '{"entries":[\n',
+    separator: ",\n",
+    item: record,
+    closing: () => `\n],${JSON.stringify(lastFields()).slice(1)}\n`,
+    empty: () =>
+      `${JSON.stringify({ entries: [], ...lastFields() }, undefined, out.isTerminal ? 2 : undefined)}\n`,
+  };
 }
 
 /**

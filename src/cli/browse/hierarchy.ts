@@ -1,17 +1,16 @@
 /** Presents the flat key space as a hierarchy, in which a separator divides keys into levels. */
 
-import type { MetaStoreClient } from "../../client/index.ts";
-import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd, toBytes } from "../../lib/bytes.ts";
+import type { KeyValue, MetaStoreClient } from "../../client/index.ts";
+import { type ByteString, EMPTY, keyAfter, prefixEnd, toBytes } from "../../lib/bytes.ts";
+import { PageBounds } from "../../lib/page-bounds.ts";
 import type { Connected } from "../framework/connected.ts";
-import { toJsonField } from "../framework/output/escape.ts";
-import type { JsonRecord } from "../framework/output/json-records.ts";
 
 /**
  * Number of keys that `ls` requests in its first page, and the minimum for later pages. It is
  * small because a page may consist of nested keys that are not shown.
  */
 const PAGE_KEYS_MIN = 32;
-const PAGE_KEYS_MAX = 1_000;
+const PAGE_KEYS_MAX = 5_000;
 
 /**
  * One item of a directory-like listing: a key, or a prefix such as `app/` that stands for all keys under it.
@@ -68,40 +67,50 @@ export class Hierarchy {
   }
 
   /**
-   * Yields the keys and directory-like prefixes of the listing in key order. If a page of keys ends under a
-   * prefix that is shown as one entry, the next request skips the remaining keys under that prefix.
+   * Yields the keys and directory-like prefixes of the listing in key order.
    *
    * @param from - Keys that sort before this one are left out.
    */
   async *entries(from: ByteString = EMPTY): AsyncGenerator<HierarchyEntry> {
-    const { prefix, depth } = this.#levels;
-    const whole = this.#library.prefix(toBytes(prefix));
+    for await (const page of this.pages(from)) yield* page;
+  }
+
+  /**
+   * Yields the entries in pages. If a page of keys ends under a prefix that is shown as one entry, the next request skips the
+   * remaining keys under that prefix.
+   */
+  async *pages(from: ByteString = EMPTY): AsyncGenerator<HierarchyEntry[]> {
+    const whole = this.#library.prefix(toBytes(this.#levels.prefix));
+    const bounds = new PageBounds(whole.key, whole.rangeEnd);
     let start = from > whole.key ? from : whole.key;
     let limit = PAGE_KEYS_MIN;
     for (;;) {
-      const range = new this.#library.KeyRange(start, whole.rangeEnd);
+      const range = new this.#library.KeyRange(start, bounds.end);
       const page = await this.#kv.range(range, { keysOnly: true, limit, revision: this.revision });
       this.revision ||= page.header.revision;
-      let last: HierarchyEntry | undefined;
-      let count = 0;
-      for (const { message } of page.kvs) {
-        if (last?.type === "prefix" && message.key.startsWith(last.path)) continue;
-        const folded = subPrefixesOf(message.key, this.#levels)[depth - 1];
-        last =
-          folded === undefined
-            ? { type: "key", path: message.key, modRevision: message.modRevision }
-            : { type: "prefix", path: folded };
-        count++;
-        yield last;
+      const entries = this.#entriesOf(page.kvs);
+      const last = entries.at(-1);
+      if (last !== undefined) {
+        yield entries;
+        start = last.type === "key" ? keyAfter(last.path) : prefixEnd(last.path);
+        limit = Math.min(PAGE_KEYS_MAX, entries.length * PAGE_KEYS_MIN);
       }
-      if (!page.more || last === undefined) return;
-      start = last.type === "key" ? keyAfter(last.path) : prefixEnd(last.path);
-      if (whole.rangeEnd !== OPEN_END && start >= whole.rangeEnd) return;
-      limit = Math.min(PAGE_KEYS_MAX, count * PAGE_KEYS_MIN);
+      if (!bounds.advance(page, start, last?.type === "prefix")) return;
     }
   }
-}
 
-export function toEntryRecord({ type, path }: HierarchyEntry): JsonRecord {
-  return { type, ...toJsonField(type, toBytes(path)) };
+  #entriesOf(kvs: readonly KeyValue[]): HierarchyEntry[] {
+    const entries: HierarchyEntry[] = [];
+    for (const { message } of kvs) {
+      const last = entries.at(-1);
+      if (last?.type === "prefix" && message.key.startsWith(last.path)) continue;
+      const folded = subPrefixesOf(message.key, this.#levels)[this.#levels.depth - 1];
+      entries.push(
+        folded === undefined
+          ? { type: "key", path: message.key, modRevision: message.modRevision }
+          : { type: "prefix", path: folded },
+      );
+    }
+    return entries;
+  }
 }

@@ -1,4 +1,4 @@
 /** The hierarchy of keys that `ls`, `du` and `browse` show. */
 
 export { depthFlag, separatorFlag } from "./flags.ts";
-export { Hierarchy, type HierarchyEntry, type Levels, subPrefixesOf, toEntryRecord } from "./hierarchy.ts";
+export { Hierarchy, type HierarchyEntry, type Levels, subPrefixesOf } from "./hierarchy.ts";

@@ -104,7 +104,7 @@ describe("metastore export", function () {
     await client.put("s/PASSWORD", "leaked");
     const { revision } = (await client.kv.put("s/Z", "2")).header;
     await client.put("s/PASSWORD", "rotated");
-    await run("metastore compact --forget --match s/PASSWORD --yes");
+    await run("metastore compact now --forget --match s/PASSWORD --yes");
     const past = `metastore export s/ --rev ${revision}`;
     for (const format of textFormats) {
       assert.match(await run(`${past} --file out.${format}`, 6), /erased: "s\/PASSWORD"/);

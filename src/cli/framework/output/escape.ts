@@ -3,6 +3,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import { type ByteString, toBytes } from "../../../lib/bytes.ts";
 import { escapeByte, escapeCharacter, escapeControls } from "../../../lib/escape-controls.ts";
 import { keyText } from "../../../lib/text/key-text.ts";
 import { shellWordOn } from "../../../lib/text/shell-word.ts";
@@ -24,6 +25,19 @@ export function toLine(bytes: Buffer): string {
     return bytes.toString("utf8").replace(unsafeCharacters, escapeCharacter);
   }
   return bytes.toString("latin1").replace(unsafeBytes, escapeByte);
+}
+
+/** Matches anything but the printable ASCII characters that no line escapes. */
+const mayNeedEscape = /[^\x20-\x5b\x5d-\x7e]/;
+
+/** Returns the {@link toLine} of a byte string. Most values need no conversion. */
+export function valueLine(value: ByteString): string {
+  return mayNeedEscape.test(value) ? toLine(toBytes(value)) : value;
+}
+
+/** Returns the {@link keyText} of a byte string. Most keys need no conversion. */
+export function keyLine(key: ByteString): string {
+  return mayNeedEscape.test(key) ? keyText(toBytes(key)) : key;
 }
 
 /** Formats a key for a message, in double quotes. */

@@ -8,7 +8,7 @@ import { formatTable } from "./table.ts";
 export const outputFormats = ["table", "simple", "json", "jsonl", "yaml"] as const;
 export type OutputFormat = (typeof outputFormats)[number];
 
-/** Number of characters that `lines()` and `jsonLines()` collect for one write. A pipe on Linux holds as many bytes. */
+/** Number of characters that `lines()` collects for one write. A pipe on Linux holds as many bytes. */
 const JOINED_LENGTH = 65_536;
 
 export interface OutputOptions {
@@ -84,20 +84,10 @@ export class Output {
   }
 
   /** Writes lines as `line()` does, but with fewer system calls. */
-  lines(texts: IteratorObject<string>): Promise<void> {
-    return this.#writeJoined(this.isTerminal ? texts.map(escapeControls) : texts);
-  }
-
-  /** Writes each record as one line of JSON, with as few system calls as `lines()`. */
-  jsonLines(records: IteratorObject<JsonRecord>): Promise<void> {
-    const texts = records.map((record) => JSON.stringify(record));
-    return this.#writeJoined(this.isTerminal ? texts.map(escapeJsonControls) : texts);
-  }
-
-  async #writeJoined(lines: Iterable<string>): Promise<void> {
+  async lines(texts: Iterable<string>): Promise<void> {
     let joined = "";
-    for (const line of lines) {
-      joined += `${line}\n`;
+    for (const text of texts) {
+      joined += `${this.isTerminal ? escapeControls(text) : text}\n`;
       if (joined.length < JOINED_LENGTH) continue;
       await this.bytes(joined);
       joined = "";

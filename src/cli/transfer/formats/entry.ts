@@ -96,11 +96,6 @@ const CLOSING_COMMENT = "# End of export";
 /** The start of the comment that holds the source token of a YAML, env or properties export. */
 const SOURCE_COMMENT = "# MetaStore source: ";
 
-/** Returns a layout in which `item` returns whole lines. */
-export function linesLayout(item: ExportLayout["item"]): ExportLayout {
-  return { opening: "", separator: "", item, closing: () => "" };
-}
-
 /** Returns the layout of a YAML, env or properties export, in which comments surround the lines that `item` returns. */
 export function commentedLayout(context: ExportContext, item: ExportLayout["item"]): ExportLayout {
   return {

@@ -9,13 +9,13 @@
 import { type ByteString, toBytes, toUtf8IfValid } from "../../../lib/bytes.ts";
 import { assertEndsWithSlash, KeyVariables } from "../../framework/key-variables.ts";
 import type { KeyMessage } from "../../framework/output/key-json.ts";
+import { linesLayout } from "../../framework/output/list-text.ts";
 import { inputError } from "../../plans/index.ts";
 import {
   assertEntrySize,
   commentedLayout,
   type Format,
   forEachLine,
-  linesLayout,
   SourceComments,
   unrepresentable,
 } from "./entry.ts";

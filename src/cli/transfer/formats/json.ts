@@ -6,6 +6,7 @@ import { UsageError } from "../../../lib/errors.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import type { JsonRecord } from "../../framework/output/json-records.ts";
 import { jsonField, jsonString, putFields } from "../../framework/output/key-json.ts";
+import { linesLayout } from "../../framework/output/list-text.ts";
 import { inputError } from "../../plans/index.ts";
 import {
   assertEntrySize,
@@ -15,7 +16,6 @@ import {
   type ExportLayout,
   type Format,
   forEachLine,
-  linesLayout,
   parsingAs,
   readSource,
   textBytes,

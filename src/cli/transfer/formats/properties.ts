@@ -4,6 +4,7 @@ import { escapeKey, escapeValue } from "properties-file/escape";
 import { Properties, type PropertiesNode } from "properties-file/parser";
 import { type ByteString, toUtf8IfValid } from "../../../lib/bytes.ts";
 import type { KeyMessage } from "../../framework/output/key-json.ts";
+import { linesLayout } from "../../framework/output/list-text.ts";
 import { inputError } from "../../plans/index.ts";
 import {
   assertEntrySize,
@@ -11,7 +12,6 @@ import {
   type Entry,
   type Format,
   forEachLine,
-  linesLayout,
   nameOf,
   SourceComments,
   unrepresentable,

@@ -5,8 +5,8 @@
  * in rare letters, and ends with a checksum.
  */
 
+import { crc32 } from "node:zlib";
 import { type ByteString, toBytes } from "../../../lib/bytes.ts";
-import { crc32 } from "../../../lib/hash/crc32.ts";
 import { LaterFormatError } from "../../../lib/later-format.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import type { TimelinePoint } from "../../../lib/timeline.ts";
@@ -93,10 +93,8 @@ function namespacedId(id: bigint, namespace: string): bigint {
 /** The letters that stand for the hexadecimal digits 0 to f. */
 const LETTERS = "jkqvwxyzJKQVWXYZ";
 
-/** The same letters by the character code of their digit, because an export converts about 20 digits for each key. */
-const letterByDigitCode: string[] = [];
-for (const [digit, letter] of [...LETTERS].entries())
-  letterByDigitCode[digit.toString(16).charCodeAt(0)] = letter;
+/** The two letters of each byte, because an export converts three numbers for each key. */
+const lettersOfByte = [...LETTERS].flatMap((high) => [...LETTERS].map((low) => high + low));
 
 /**
  * The number of the latest layout of a token. In every format, a token starts with its number and two underscores, and ends with the checksum.
@@ -129,9 +127,9 @@ const tokenStarts = new WeakMap<ExportPoint, string>();
 
 function tokenStartOf({ clusterId, timelineId, revision, filter, isIncomplete }: ExportPoint): string {
   const numbers = [BigInt.asUintN(64, clusterId), BigInt(`0x${timelineId ?? 0}`), revision];
-  if (filter === undefined && !isIncomplete) return `${toLetters(1)}__${numbers.map(toLetters).join("_")}`;
+  if (filter === undefined && !isIncomplete) return `${toLetters(1)}__${numbers.map(bigToLetters).join("_")}`;
   const fields = toOmissionFields({ filter, isIncomplete });
-  return `${toLetters(TOKEN_FORMAT)}__${[...numbers, fields.length, ...fields].map(toLetters).join("_")}`;
+  return `${toLetters(TOKEN_FORMAT)}__${[...numbers, fields.length, ...fields].map(bigToLetters).join("_")}`;
 }
 
 /** Returns numbers of up to eight bytes each. JSON has no zero byte, so none of them loses a byte at its start. */
@@ -173,14 +171,16 @@ export function fromSourceToken(token: unknown, key?: Buffer): Source | undefine
 }
 
 function checksumOf(body: string): string {
-  return toLetters(crc32(Buffer.from(body)) >>> 8);
+  return toLetters(crc32(body) >>> 8);
 }
 
-function toLetters(number: number | bigint): string {
-  const digits = number.toString(16);
-  let letters = "";
-  for (let at = 0; at < digits.length; at++) letters += letterByDigitCode[digits.charCodeAt(at)];
-  return letters;
+function toLetters(number: number): string {
+  if (number < 16) return LETTERS[number]!;
+  return (number < 256 ? "" : toLetters(Math.floor(number / 256))) + lettersOfByte[number % 256];
+}
+
+function bigToLetters(number: number | bigint): string {
+  return number.toString(16).replace(/./g, (digit) => LETTERS[Number.parseInt(digit, 16)]!);
 }
 
 function fromLetters(letters: string): bigint {

@@ -1,20 +1,15 @@
 /** The YAML format: one mapping from each key to its value. `import` also accepts nested mappings. */
 
 import { isAlias, isMap, isScalar, isSeq, type Pair, type ParsedNode, type Scalar } from "yaml";
+import { toUtf8IfValid } from "../../../lib/bytes.ts";
 import type { Field, Tree } from "../../../lib/documents/tree.ts";
 import { isEmptyDocument, YamlReader, type YamlSection } from "../../../lib/documents/yaml-reader.ts";
-import { toYaml } from "../../../lib/text/yaml.ts";
+import { toYaml, yamlString } from "../../../lib/text/yaml.ts";
 import type { KeyMessage } from "../../framework/output/key-json.ts";
+import { yamlField } from "../../framework/output/key-yaml.ts";
+import { linesLayout } from "../../framework/output/list-text.ts";
 import { inputError } from "../../plans/index.ts";
-import {
-  commentedLayout,
-  type Format,
-  forEachLine,
-  linesLayout,
-  nameOf,
-  parsingAs,
-  readComment,
-} from "./entry.ts";
+import { commentedLayout, type Format, forEachLine, nameOf, parsingAs, readComment } from "./entry.ts";
 import type { Source } from "./source.ts";
 import { addField, toMappedValue } from "./tree.ts";
 import { YamlSplitter } from "./yaml-splitter.ts";
@@ -45,8 +40,16 @@ export const yamlMapping: Format = {
   },
 };
 
+/** YAML needs another syntax for a longer key. */
+const IMPLICIT_KEY_LENGTH_MAX = 1_024;
+
 function pairText({ key, value }: KeyMessage): string {
-  return toYaml(new Map([[nameOf(key), toMappedValue(value)]]));
+  const name = yamlString(nameOf(key), "", true);
+  if (name.length > IMPLICIT_KEY_LENGTH_MAX) return toYaml(new Map([[nameOf(key), toMappedValue(value)]]));
+  const text = toUtf8IfValid(value);
+  return text === undefined
+    ? `${name}:\n${yamlField("value", value, "  ")}`
+    : `${name}: ${yamlString(text, "")}\n`;
 }
 
 /**

@@ -47,15 +47,12 @@ describe("CLI Output", () => {
 
   it("prints the same text for many lines at once as for each line alone", async () => {
     const texts = Array.from({ length: 20_000 }, (_, index) => `é${index}\u001b\u009b`);
-    const records = texts.map((text) => ({ text }));
     for (const isTerminal of [true, false]) {
       const alone = capture("jsonl", isTerminal);
       for (const text of texts) await alone.out.line(text);
-      for (const record of records) await alone.out.json(record);
       const joined = capture("jsonl", isTerminal);
       await joined.out.lines(texts.values());
       await joined.out.lines([].values());
-      await joined.out.jsonLines(records.values());
       assert.equal(joined.written.stdout, alone.written.stdout);
     }
   });
