@@ -83,6 +83,18 @@ describe("Restoring a data directory from an archive or a directory of backups",
     assert.equal(metadata(), before);
   });
 
+  it("warns if --if-empty skips a directory of the other engine, and only then", async () => {
+    const dataDir = join(temporaryFolder(), "data");
+    await succeeds(...archive, "--data-dir", dataDir);
+    for (const command of ["archive", "snapshot"]) {
+      const words = [command, "restore", join(dataDir, "missing"), "--data-dir", dataDir, "--if-empty"];
+      const { exitCode, stderr } = await run([...words, "--storage", "rocksdb"]);
+      assert.equal(exitCode, 0);
+      assert.match(stderr, /created with --storage memory, but this restore is for --storage rocksdb/);
+      assert.equal((await run(words)).stderr, "");
+    }
+  });
+
   it("repeats an interrupted restore with --if-empty, and keeps other files", async () => {
     const dataDir = join(temporaryFolder(), "data");
     const words = [...archive, "--data-dir", dataDir, "--if-empty"];
