@@ -62,7 +62,7 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
     const file = open();
     const storeWith = (cancel: AbortSignal) => store.withSignal(cancel);
     const run = { connected, out, command, note, operation, caveats, overwriteCommand, storeWith };
-    await this.clearControllers(journal.plan, false, flags, run);
+    await this.clearControllers(journal.plan, flags, run);
     await this.write(journal, file, run, { isStale: true, repeatsUnknown: flags.force });
   }
 }

@@ -9,8 +9,6 @@ export interface ManagerProblem {
   readonly kind: "controllerManager";
   /** Only a manager that is "running" may be paused. */
   readonly state: "running" | "embedded" | "unreadable" | "paused" | "lost";
-  /** False if the manager has to stay stopped while the plan is written. */
-  readonly isRestartEnough: boolean;
 }
 
 export type UndoProblem =

@@ -62,11 +62,10 @@ export interface NumberedStep extends Step {
   readonly index: number;
 }
 
-/** The end of the deletion is undefined while an object is still terminating, and if it is not known. */
+/** The cluster whose controller manager has to be stopped while a plan is written. */
 export interface ControllerManagerNeed {
   /** The start of the cluster's keys, such as `/registry/`. */
   readonly prefix: ByteString;
-  readonly deletionEndRevision?: number | undefined;
 }
 
 /** A caveat that the user has to accept before the plan is written. */

@@ -50,8 +50,9 @@ export { type Command, commandFor, originWordsOf, type Word } from "./command.ts
 export { assertAccepted, consentText, needsConsent } from "./consent.ts";
 export { restoreActionFor } from "./key-rules/planner.ts";
 export { limitToConfirmed } from "./kube-policy/confirmed-plan.ts";
-export { type Clearance, checkControllerManager, managerAdvice } from "./kube-policy/controller-manager.ts";
+export { type Clearance, checkControllerManager } from "./kube-policy/controller-manager.ts";
 export { ControllerPause } from "./kube-policy/controller-manager-pause.ts";
+export { managerAdvice } from "./kube-policy/manager-advice.ts";
 export { ObjectSteps } from "./kube-policy/object-steps.ts";
 export type { PolicyOptions } from "./kube-policy/policy.ts";
 export { findPeriodEdges } from "./period-edges.ts";

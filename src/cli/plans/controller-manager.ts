@@ -17,7 +17,7 @@ export const controllerFlags = {
   }),
   "controllers-stopped": Flags.boolean({
     description:
-      "Confirm that you have stopped or restarted kube-controller-manager as the command has asked. This counts only if its Lease cannot be read.",
+      "Confirm that you have stopped kube-controller-manager as the command has asked. This counts only if its Lease cannot be read.",
   }),
 };
 
@@ -50,9 +50,8 @@ export class ControllerManager {
   }
 
   /** @throws UndoError if the manager could delete objects again, or like {@link confirm}. */
-  async clear(need: ControllerManagerNeed, isAtomic: boolean, flags: ControllerFlags): Promise<void> {
+  async clear(need: ControllerManagerNeed, flags: ControllerFlags): Promise<void> {
     this.clearance = await checkControllerManager(this.#store, need, {
-      isAtomic,
       prefersPause: flags["pause-controllers"],
       stop: this.#closed.signal,
       onWait: (delayMs) =>
@@ -75,7 +74,7 @@ export class ControllerManager {
 
   async #resolve(error: unknown, need: ControllerManagerNeed, flags: ControllerFlags): Promise<Clearance> {
     if (!(error instanceof UndoError) || error.problem.kind !== "controllerManager") throw error;
-    const { state, isRestartEnough } = error.problem;
+    const { state } = error.problem;
     const ask = async (flag: keyof ControllerFlags, action: string, detail: string): Promise<void> => {
       if (flags[flag]) return;
       if (flags.yes || !canPrompt() || batchFlags() !== undefined) throw error;
@@ -84,10 +83,8 @@ export class ControllerManager {
     if (state === "unreadable") {
       await ask(
         "controllers-stopped",
-        `assume that you have ${isRestartEnough ? "restarted" : "stopped"} the manager`,
-        isRestartEnough
-          ? "Restart it on every control plane node now."
-          : "Stop it on every control plane node now, and start it again after this command.",
+        "assume that you have stopped the manager",
+        "Stop it on every control plane node now, and start it again after this command.",
       );
       return "confirmed";
     }

@@ -156,29 +156,17 @@ export abstract class PlanCommand extends ConnectedCommand {
 
   /** Returns a confirmed plan in the form that it has once Kubernetes' controllers can no longer interfere. */
   async #settled(confirmed: Planned, flags: ControllerFlags, run: PlanRun): Promise<Planned> {
-    const { controllerManager, fitsOneTransaction } = confirmed.plan;
-    if (controllerManager === undefined) return confirmed;
-    await this.clearControllers(confirmed.plan, fitsOneTransaction, flags, run);
-    const fresh = await replanned(confirmed, run);
-    // A restarted manager can have continued the deletion while the user read the plan.
-    const hasContinued =
-      fresh.plan.controllerManager?.deletionEndRevision !== controllerManager.deletionEndRevision;
-    return hasContinued && this.#manager?.clearance === "restarted"
-      ? this.#settled(fresh, flags, run)
-      : fresh;
+    if (confirmed.plan.controllerManager === undefined) return confirmed;
+    await this.clearControllers(confirmed.plan, flags, run);
+    return replanned(confirmed, run);
   }
 
   /** Checks or pauses Kubernetes' controller manager if a plan needs that. A pause lasts until the end of `write`, or of the command. */
-  protected async clearControllers(
-    plan: Plan,
-    isAtomic: boolean,
-    flags: ControllerFlags,
-    run: PlanRun,
-  ): Promise<void> {
+  protected async clearControllers(plan: Plan, flags: ControllerFlags, run: PlanRun): Promise<void> {
     if (plan.controllerManager === undefined) return;
     const again = againText(this.repeatCommand);
     this.#manager = new ControllerManager(run.connected.client, run.out, again);
-    await this.#manager.clear(plan.controllerManager, isAtomic, flags);
+    await this.#manager.clear(plan.controllerManager, flags);
   }
 
   /** Writes the open steps of a plan, and prints the report. The plan's file is kept if steps remain. */

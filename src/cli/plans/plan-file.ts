@@ -30,7 +30,7 @@ import { createPrivateDirectory, stateDirectory } from "../framework/state-direc
 import type { SpillFile } from "./spill-file.ts";
 
 /** The number of the layout of the header, the steps and the journal. In every format, the header has it in the field `format`. */
-export const PLAN_FORMAT = 3;
+export const PLAN_FORMAT = 4;
 const FORMAT = `metastore plan ${PLAN_FORMAT}`;
 const fileName = /^metastore-\w+-[0-9a-f]+\.plan$/;
 /** The steps are written in chunks of about this many characters. */

@@ -1,7 +1,8 @@
 /**
  * Plan format 1 had several layouts. Its header could call the command `revert` and the timeline a history, a step could name
  * one later author, and the steps that came from an archive were encrypted with a secret key of that archive.
- * Format 2 could have a kubectl command in a step, and the time at which a deletion ended. Nothing reads those fields any more.
+ * Format 2 could have a kubectl command in a step, and the time at which a deletion ended. Format 3 could have the revision at which it
+ * ended. Nothing reads those fields any more.
  */
 
 import { createHmac } from "node:crypto";
@@ -10,8 +11,8 @@ import { UsageError } from "../../lib/errors.ts";
 import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 
 const FORMAT = "metastore plan 1";
-const SECOND_FORMAT = "metastore plan 2";
-const CURRENT_FORMAT = "metastore plan 3";
+const FORMATS_WITH_UNUSED_FIELDS = ["metastore plan 2", "metastore plan 3"];
+const CURRENT_FORMAT = "metastore plan 4";
 
 interface Encryption {
   /** The key file. */
@@ -30,7 +31,7 @@ interface Header {
 }
 
 /**
- * Yields the lines of a plan's file in format 3. The lines of any other file pass unchanged, and so does the journal.
+ * Yields the lines of a plan's file in format 4. The lines of any other file pass unchanged, and so does the journal.
  * @throws UsageError after the header, if the key of an encrypted plan is missing.
  */
 export async function* upgradePlan(lines: AsyncIterable<string>): AsyncGenerator<string, void> {
@@ -40,7 +41,7 @@ export async function* upgradePlan(lines: AsyncIterable<string>): AsyncGenerator
   let position = 0;
   for await (const line of lines) {
     if (count++ === 0) header = parse<Header>(line);
-    if (count === 1 && header?.format === SECOND_FORMAT) {
+    if (count === 1 && FORMATS_WITH_UNUSED_FIELDS.includes(header?.format ?? "")) {
       yield JSON.stringify({ ...header, format: CURRENT_FORMAT });
     } else if (header?.format !== FORMAT || count > header.length + 1) {
       yield line;

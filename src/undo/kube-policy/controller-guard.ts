@@ -3,13 +3,7 @@
 import type { UndoStore } from "../../history/index.ts";
 import type { Journal, WriteGuard } from "../../plan/index.ts";
 import { assertResourcesStay } from "./confirmed-plan.ts";
-import {
-  type Clearance,
-  checkControllerManager,
-  managerError,
-  systemTime,
-  type Time,
-} from "./controller-manager.ts";
+import { type Clearance, checkControllerManager, systemTime, type Time } from "./controller-manager.ts";
 
 export interface GuardOptions {
   /** What the caller has found out about the controller manager. Without it, the guard checks the manager if the plan needs that. */
@@ -25,12 +19,9 @@ export function controllerGuard(store: UndoStore, journal: Journal, options: Gua
   return {
     async before() {
       if (need === undefined || journal.openSteps().next().done) return;
-      const isAtomic = journal.plan.fitsOneTransaction && journal.transactions === 0;
-      clearance ??= await checkControllerManager(store, need, { isAtomic, stop });
+      clearance ??= await checkControllerManager(store, need, { stop });
     },
     commit(send) {
-      // A server with lower limits than the default has made the writer divide the plan.
-      if (clearance === "restarted" && journal.counts().pending > 0) throw managerError("running");
       return typeof clearance === "object" ? clearance.commit(send) : send();
     },
     async after() {

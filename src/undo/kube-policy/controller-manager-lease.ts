@@ -36,13 +36,9 @@ export function leaseKeyOf(prefix: ByteString): ByteString {
 }
 
 /** Returns undefined if the Lease is missing, encrypted or corrupt, or if the user may not read it. */
-export async function readLease(
-  store: HistoryStore,
-  key: ByteString,
-  revision?: number,
-): Promise<ManagerLease | undefined> {
-  const [version] = await store.get([key], revision).catch((error) => {
-    if (["forbidden", "compacted"].includes(store.failureOf(error).kind)) return [];
+export async function readLease(store: HistoryStore, key: ByteString): Promise<ManagerLease | undefined> {
+  const [version] = await store.get([key]).catch((error) => {
+    if (store.failureOf(error).kind === "forbidden") return [];
     throw error;
   });
   if (version === undefined) return undefined;

@@ -49,12 +49,10 @@ export interface LeaseGuard {
   commit(send: (guard: KeyCondition) => Promise<Committed>): Promise<Committed>;
 }
 
-/** Why a plan may be written: the user's word, a restart that permits one transaction, or a manager that is stopped. */
-export type Clearance = "confirmed" | "restarted" | LeaseGuard;
+/** Why a plan may be written: the user's word, or a manager that is stopped. */
+export type Clearance = "confirmed" | LeaseGuard;
 
 export interface CheckOptions {
-  /** True if the whole plan is still to be written, in one transaction. */
-  readonly isAtomic: boolean;
   /** True if the caller would pause a running manager. Waiting to see whether it runs would then only double the delay. */
   readonly prefersPause?: boolean | undefined;
   readonly stop: AbortSignal;
@@ -64,7 +62,7 @@ export interface CheckOptions {
 }
 
 /**
- * Resolves if the manager is stopped, or has restarted and that is sufficient. It writes nothing.
+ * Resolves if the manager is stopped. It writes nothing.
  * @throws UndoError with a {@link ManagerProblem} otherwise, or the reason of `options.stop`.
  */
 export async function checkControllerManager(
@@ -72,26 +70,16 @@ export async function checkControllerManager(
   need: ControllerManagerNeed,
   options: CheckOptions,
 ): Promise<Clearance> {
-  const { isAtomic, prefersPause } = options;
-  const key = leaseKeyOf(need.prefix);
-  const mayRestart = isAtomic && need.deletionEndRevision !== undefined;
-  const lease = await readLease(store, key);
-  if (lease === undefined) throw managerError("unreadable", mayRestart);
-  // After a compaction, nothing shows who led at the end of the deletion.
-  const earlier = mayRestart ? await readLease(store, key, need.deletionEndRevision) : undefined;
-  const isRestartEnough = earlier !== undefined;
-  if (hasRestarted(earlier, lease)) return "restarted";
+  const lease = await readLease(store, leaseKeyOf(need.prefix));
+  if (lease === undefined) throw managerError("unreadable");
   const state = (await isK3s(store, need.prefix, lease)) ? "embedded" : "running";
   if (lease.holder === "pause") {
     const next = await nextVersion(store, lease, 2 * RENEWAL_MS, options);
-    throw managerError(next !== lease && next?.holder === "pause" ? "paused" : state, false);
+    throw managerError(next !== lease && next?.holder === "pause" ? "paused" : state);
   }
-  if (prefersPause && state === "running" && lease.holder !== "user")
-    throw managerError(state, isRestartEnough);
-  const next = await nextVersion(store, lease, exitDelayMs(lease), options);
-  if (next === lease) return guardOn(lease);
-  if (next !== undefined && hasRestarted(earlier, next)) return "restarted";
-  throw managerError(state, isRestartEnough);
+  if (options.prefersPause && state === "running" && lease.holder !== "user") throw managerError(state);
+  if ((await nextVersion(store, lease, exitDelayMs(lease), options)) !== lease) throw managerError(state);
+  return guardOn(lease);
 }
 
 const stateTexts: Record<ManagerProblem["state"], string> = {
@@ -104,20 +92,8 @@ const stateTexts: Record<ManagerProblem["state"], string> = {
   lost: "the Lease of kube-controller-manager has changed, so the manager may be running again",
 };
 
-export function managerError(state: ManagerProblem["state"], isRestartEnough = false): UndoError {
-  return new UndoError({ kind: "controllerManager", state, isRestartEnough }, stateTexts[state]);
-}
-
-/** Returns what a user can do about a problem, as a sentence without its full stop. All adapters give this advice. */
-export function managerAdvice({ state, isRestartEnough }: ManagerProblem, command: string): string {
-  if (state === "paused") return "wait until that undo has ended";
-  if (state === "embedded")
-    return isRestartEnough
-      ? "restart k3s on every server, and try again"
-      : "restart every k3s server with --disable-controller-manager, try again, and then remove that flag";
-  if (state === "unreadable")
-    return `${isRestartEnough ? "restart" : "stop"} kube-controller-manager on every control plane node, and confirm that by running ${command} with --controllers-stopped`;
-  return `to pause the manager during the undo, run ${command} with --pause-controllers${isRestartEnough ? "; or restart the manager, and try again" : ""}`;
+export function managerError(state: ManagerProblem["state"]): UndoError {
+  return new UndoError({ kind: "controllerManager", state }, stateTexts[state]);
 }
 
 /** Returns whether a transaction has failed because of its guard. */
@@ -152,13 +128,6 @@ async function nextVersion(
     if (next?.modRevision !== lease.modRevision) return next;
     if (isLast) return lease;
   }
-}
-
-/** Returns whether the Lease has another leader than it had earlier. A standby starts its controllers only when it takes the Lease. */
-function hasRestarted(earlier: ManagerLease | undefined, { holder, spec }: ManagerLease): boolean {
-  if (earlier === undefined || holder !== "manager") return false;
-  // A leader keeps its `acquireTime` across a pause that was cancelled.
-  return earlier.spec.holderIdentity !== spec.holderIdentity && earlier.spec.acquireTime !== spec.acquireTime;
 }
 
 /** In k3s, a manager that loses its Lease ends the process that also runs etcd. */

@@ -179,11 +179,5 @@ function managerNeedOf(
       isUsualOwner(resource) || cascadingResources.has(resource) || ownerUids.has(uidOf(wanted) ?? "");
     return isOwner || isCollected || relations.hasDeletedOwner(decision);
   });
-  if (endangered === undefined) return undefined;
-  const { prefix } = endangered.location;
-  if (restored.some(({ current, removal }) => isMarked(current) || removal === undefined)) return { prefix };
-  const end = restored
-    .flatMap(({ removal }) => removal ?? [])
-    .reduce((left, right) => (left.revision > right.revision ? left : right));
-  return { prefix, deletionEndRevision: end.revision };
+  return endangered && { prefix: endangered.location.prefix };
 }

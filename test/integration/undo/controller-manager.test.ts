@@ -79,7 +79,7 @@ describe("undo of a cascade while Kubernetes' controller manager runs", function
     cleanUp();
   });
 
-  it("writes nothing with --yes or a false confirmation, until the manager has restarted", async () => {
+  it("writes nothing with --yes or a false confirmation, even after the manager has restarted", async () => {
     assert.match(await run(undo("--yes", "--controllers-stopped"), 6), /--pause-controllers/);
     await assert.rejects(client.undo(`${good + 1}..${good + 2}`), {
       problem: "controllerManager",
@@ -87,8 +87,8 @@ describe("undo of a cascade while Kubernetes' controller manager runs", function
     });
     assert.deepEqual([await names(), await holder()], ["b other", "host_1"]);
     await elect("host_2");
-    await run(undo("--yes"));
-    assert.equal(await names(), "a b other owner");
+    await run(undo("--yes"), 6);
+    assert.equal(await names(), "b other");
   });
 
   it("needs --controllers-stopped if there is no Lease", async () => {
@@ -105,9 +105,8 @@ describe("undo of a cascade while Kubernetes' controller manager runs", function
     assert.deepEqual([await names(), await holder()], ["a b other owner", ""]);
   });
 
-  it("asks for the pause, and restores only the cascade, if a restarted manager continues it after the plan", async function () {
+  it("asks for the pause, and restores only the cascade, if the manager continues it after the plan", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
-    await elect("host_2");
     const output = await agreeAfter(() =>
       Promise.all(["b", "other"].map((name) => client.delete(SHOP + name))),
     );
@@ -124,11 +123,11 @@ describe("undo of a cascade while Kubernetes' controller manager runs", function
   });
 
   it("needs the pause again to resume a plan", async () => {
-    await elect("host_2");
     await run(["quota", "set", SHOP, "--max-keys=2"]);
-    const { stderr } = await metastore(undo("--yes"), { env });
+    const { stderr } = await metastore(undo("--yes", "--pause-controllers"), { env });
     const file = /\S+\.plan/.exec(stderr)?.[0] ?? assert.fail(stderr);
     await client.quotas.remove(SHOP);
+    await elect("host_2");
     assert.match(await run(["resume", file], 6), /--pause-controllers/);
     assert.equal(await names(), "b other");
     await run(["resume", file, "--pause-controllers"]);

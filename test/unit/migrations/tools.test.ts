@@ -67,6 +67,12 @@ describe("The files of the command line", () => {
       );
     }
 
+    it("of format 3 still needs the controller manager to be stopped", async () => {
+      const controllerManager = { prefix: "/registry/", deletionEndRevision: 8 };
+      const { journal } = await load({ format: "metastore plan 3", command: "undo", controllerManager });
+      assert.deepEqual([journal.plan.length, journal.plan.controllerManager?.prefix], [2, "/registry/"]);
+    });
+
     it("of format 1 is read with today's names, and with its journal", async () => {
       const { header, journal } = await load({ historyId: timelineId });
       assert.deepEqual([header.command, journal.plan.base.timelineId], ["undo", timelineId]);
@@ -97,7 +103,7 @@ describe("The files of the command line", () => {
     });
 
     it("of a later format is rejected with that format", async () => {
-      await assert.rejects(load({ format: "metastore plan 4" }), /has plan format 4/);
+      await assert.rejects(load({ format: "metastore plan 5" }), /has plan format 5/);
     });
   });
 

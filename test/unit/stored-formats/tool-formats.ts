@@ -85,7 +85,6 @@ function planFile(): string {
   const plan = new Plan(spill, base);
   plan.controllerManager = {
     prefix: fromUtf8("/registry/"),
-    deletionEndRevision: 8,
   } satisfies Complete<ControllerManagerNeed>;
   plan.addStep({
     key: fromUtf8("kü"),

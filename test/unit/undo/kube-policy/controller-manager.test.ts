@@ -106,24 +106,18 @@ class Cluster extends MemoryStore implements Time {
 
 describe("undo under Kubernetes' controller manager", () => {
   let cluster: Cluster;
-  let need: ControllerManagerNeed;
+  const need: ControllerManagerNeed = { prefix };
 
-  const endDeletion = () => {
-    need = { prefix, deletionEndRevision: cluster.revision };
-  };
   async function start(settings: Partial<Cluster> = {}): Promise<void> {
     cluster = Object.assign(new Cluster(), settings);
     await cluster.advance(10);
-    endDeletion();
   }
   const restart = () => {
     cluster.exitManager();
     return cluster.advance(20);
   };
   const check = (options: Partial<CheckOptions> = {}) =>
-    cluster.finish(
-      checkControllerManager(cluster, need, { isAtomic: true, stop, time: cluster, ...options }),
-    );
+    cluster.finish(checkControllerManager(cluster, need, { stop, time: cluster, ...options }));
   async function paused(): Promise<ControllerPause> {
     const pause = new ControllerPause(cluster, prefix, cluster);
     await cluster.finish(pause.begin(() => undefined));
@@ -154,31 +148,16 @@ describe("undo under Kubernetes' controller manager", () => {
 
   describe("the check", () => {
     for (const managerSkewSeconds of [0, HOUR, -HOUR]) {
-      it(`distinguishes running, restarted and stopped if the manager's clock is off by ${managerSkewSeconds} s`, async () => {
+      it(`accepts a stopped manager, but not a running or restarted one, if the manager's clock is off by ${managerSkewSeconds} s`, async () => {
         await start({ managerSkewSeconds });
         await assert.rejects(check(), inState("running"));
         await restart();
-        assert.equal(await check(), "restarted");
+        await assert.rejects(check(), inState("running"));
         cluster.isManagerStarted = false;
-        await write(creations(300), await check({ isAtomic: false }));
+        await write(creations(300), await check());
         assert.equal(things().length, 300);
       });
     }
-
-    it("neither accepts nor advises a restart if the Lease's history is gone", async () => {
-      need = { ...need, deletionEndRevision: 0 };
-      await restart();
-      await assert.rejects(check(), {
-        problem: { kind: "controllerManager", state: "running", isRestartEnough: false },
-      });
-    });
-
-    it("accepts no restart for several transactions, or during the deletion", async () => {
-      await restart();
-      await assert.rejects(check({ isAtomic: false }), inState("running"));
-      need = { prefix };
-      await assert.rejects(check(), inState("running"));
-    });
 
     it("waits for the leader's exit after a user has taken the Lease with kubectl", async () => {
       await cluster.put(
@@ -192,15 +171,13 @@ describe("undo under Kubernetes' controller manager", () => {
 
     it("does not take a crashed leader for stopped if another instance takes over", async () => {
       cluster.exitManager();
-      await assert.rejects(check({ isAtomic: false }), inState("running"));
+      await assert.rejects(check(), inState("running"));
     });
 
     for (const path of ["secrets/kube-system/k3s-serving", "minions/host"]) {
-      it(`offers no pause if ${path} shows k3s, but accepts a restart`, async () => {
+      it(`offers no pause if ${path} shows k3s`, async () => {
         await cluster.put(path, "v1.34.1+k3s1");
         await assert.rejects(check({ prefersPause: true }), inState("embedded"));
-        await restart();
-        assert.equal(await check(), "restarted");
       });
     }
   });
@@ -222,11 +199,6 @@ describe("undo under Kubernetes' controller manager", () => {
       cluster.isManagerStarted = true;
       await restart();
       await assert.rejects(write(creations(1), clearance), inState("lost"));
-      assert.deepEqual(things(), []);
-    });
-
-    it("does not divide a plan after a mere restart", async () => {
-      await assert.rejects(write(creations(200), "restarted"), inState("running"));
       assert.deepEqual(things(), []);
     });
 
@@ -286,11 +258,10 @@ describe("undo under Kubernetes' controller manager", () => {
       assert.deepEqual(things(), []);
     });
 
-    it("does not count as a restart if it is cancelled before the leader has exited", async () => {
+    it("leaves the manager running if it is cancelled before the leader has exited", async () => {
       const pause = new ControllerPause(cluster, prefix, cluster);
       const begun = assert.rejects(pause.begin(() => undefined));
       await cluster.advance(4);
-      endDeletion();
       await pause.release();
       await cluster.finish(begun);
       await cluster.advance(30);

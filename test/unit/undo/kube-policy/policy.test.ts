@@ -375,9 +375,7 @@ describe("the policy for Kubernetes", () => {
     );
   });
 
-  it("records in the plan when a cascade ended, unless an object is still terminating", async () => {
-    const ended = clusterWithOperator().beginMistake().remove(PROXY, SET, SECRET);
-    assert.equal((await ended.undoDeletions()).plan.controllerManager?.deletionEndRevision, ended.from + 2);
+  it("records in the plan that a cascade needs a stopped controller manager", async () => {
     const { plan } = await clusterWithOperator().beginMistake().mark(PROXY).remove(SET).undoDeletions();
     assert.deepEqual(plan.controllerManager, { prefix: "/registry/" });
   });
