@@ -22,6 +22,11 @@ export type UndoProblem =
       readonly namespace: string;
       readonly gaps: readonly Gap[];
     }
+  /** The deletions are ordered oldest first. */
+  | {
+      readonly kind: "severalNamespaces";
+      readonly deletions: readonly { readonly id: string; readonly when: string }[];
+    }
   | { readonly kind: "futureRevision"; readonly latest: number }
   | { readonly kind: "carriedOut"; readonly key: ByteString }
   | {

@@ -227,7 +227,18 @@ export function hasField(value: string, name: string, opening = '"'): boolean {
 export function holdsObject(key: string, value = ""): boolean {
   if (!key.startsWith("/")) return false;
   const isObject = BINARY_START.test(value) || (hasField(value, "apiVersion") && hasField(value, "uid"));
-  return isObject && locate(key) !== undefined;
+  return (isObject || hasUnknownEncoding(key, value)) && locate(key) !== undefined;
+}
+
+/** A control character other than white space. */
+const CONTROL = /[^\t-\r -\xff]/;
+
+/** Returns whether a binary value has a usual prefix. A later Kubernetes, or a proxy that encrypts, may have written it. */
+function hasUnknownEncoding(key: string, value: string): boolean {
+  if (!USUAL_KEY.test(key) || value.startsWith(CBOR_START)) return false;
+  if (CONTROL.test(value)) return true;
+  const decode = () => new TextDecoder().decode(Uint8Array.from(value, (byte) => byte.charCodeAt(0)));
+  return /[\x80-\xff]/.test(value) && decode().includes("\ufffd");
 }
 
 /** The start of a value in protobuf, encrypted, in CBOR or in JSON. */
@@ -235,5 +246,6 @@ const VALUE_START = /^(?:k8s|\xd9\xd9\xf7|\{"(?:apiVersion|kind)")/;
 
 /** Returns whether a key holds an object that a person may have changed, under any prefix. Leases are only renewed. */
 export function isKubernetesObject(key: string, value: string): boolean {
-  return key.startsWith("/") && VALUE_START.test(value) && !/\/(?:master)?leases\//.test(key);
+  const isObject = VALUE_START.test(value) || hasUnknownEncoding(key, value);
+  return key.startsWith("/") && isObject && !/\/(?:master)?leases\//.test(key);
 }

@@ -2,6 +2,7 @@
 
 import type { Gap } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import { type Caveat, caveatText, gapsIn, neighboursIn, ofKind, redoneIn } from "./caveats.ts";
 import type { ChangeSet } from "./change-sets/change-set.ts";
 
@@ -26,7 +27,7 @@ const documentedKinds: readonly Caveat["kind"][] = [
   ] as const),
   ...(["busyKeys", "nearbyBusyKeys", "leasedKeys", "kubernetesKeys", "releasedKeys"] as const),
   // Only text shows these.
-  ...(["precedingGap", "unstamped", "note", "earlierDeletions", "noChange"] as const),
+  ...(["precedingGap", "unstamped", "note", "noChange"] as const),
 ];
 
 /** A kind without a caveat has no field. */
@@ -57,13 +58,22 @@ export function caveatRecord(caveats: readonly Caveat[], format: RecordFormat): 
       to,
     })),
     neighbours: neighboursIn(caveats).map(format.set),
-    otherCaveats: caveats
-      .filter(({ kind }) => !documentedKinds.includes(kind))
-      .map((caveat) => ({ kind: caveat.kind, effect: caveat.effect, text: caveatText(caveat).sentence })),
+    otherCaveats: caveats.filter(({ kind }) => !documentedKinds.includes(kind)).map(otherCaveatRecord),
   };
   return {
     ...(redone && { redone }),
     ...(gaps.length > 0 && format.gaps(gaps)),
     ...Object.fromEntries(Object.entries(lists).filter(([, items]) => items.length > 0)),
+  };
+}
+
+function otherCaveatRecord(caveat: Caveat): object {
+  const { sentence, advice = [] } = caveatText(caveat);
+  const commands = advice.flatMap(({ command }) => (command ? commandText(...command) : []));
+  return {
+    kind: caveat.kind,
+    effect: caveat.effect,
+    text: sentence,
+    ...(commands.length > 0 && { commands }),
   };
 }

@@ -13,6 +13,7 @@ import { EARLIER_MINUTES, type EarlierDeletions } from "./change-sets/cascades/s
 import { type ChangeSet, PAUSE_MS_MAX } from "./change-sets/change-set.ts";
 import { hullOf } from "./change-sets/undone.ts";
 import { type Command, commandFor, type Word } from "./command.ts";
+import type { Ambiguity } from "./kube-policy/readings.ts";
 
 /** Maximum number of sets, keys or other notes that a caveat names. */
 export const NAMED_MAX = 5;
@@ -84,7 +85,9 @@ export type Caveat =
   | Kind<"runCreations", "note", KeyRevisions>
   /** The heartbeats and registrations that have been written again since the mistake. */
   | Kind<"rewritten", "note", Keys>
-  | Kind<"earlierDeletions", "note", EarlierDeletions>
+  | Kind<"earlierDeletions", "incomplete", EarlierDeletions>
+  /** Kubernetes objects that stay out, because only the user knows which state they should get. */
+  | Kind<"ambiguous", "incomplete", Ambiguity>
   | Kind<"periodEdge", "note" | "incomplete", PeriodEdge>
   | Kind<"noChange", "note">;
 
@@ -194,6 +197,8 @@ export function caveatText(caveat: Caveat): CaveatText {
       };
     case "earlierDeletions":
       return earlierDeletionsText(caveat);
+    case "ambiguous":
+      return ambiguityText(caveat);
     case "periodEdge":
       return periodEdgeText(caveat);
     case "noChange":
@@ -315,6 +320,27 @@ function earlierDeletionsText(deletions: EarlierDeletions): CaveatText {
         command: commandFor({ isDeletionsOnly: true }, "undo", ...words),
       },
     ],
+  };
+}
+
+function ambiguityText({ doubt, keys, readings }: Ambiguity): CaveatText {
+  const ageOf = (index: number) =>
+    index === 0 ? "oldest" : index === readings.length - 1 ? "newest" : "next";
+  if (doubt === "versions")
+    return {
+      sentence: "Choose a version of an unreadable object, and then repeat this undo for its dependents.",
+      keys,
+      advice: readings.map(({ revision, command }) => ({
+        text: `To restore the version of revision ${revision}`,
+        command,
+      })),
+    };
+  return {
+    ...keysText(keys, (count) => `Choose which of the deleted objects to restore for ${count}.`),
+    advice: readings.map(({ revision, time, command }, index) => ({
+      text: `To restore the ${ageOf(index)}, deleted at ${time ? secondText(Date.parse(time)) : `revision ${revision}`}`,
+      command,
+    })),
   };
 }
 

@@ -275,11 +275,12 @@ async function readBusyBefore(
   return busy;
 }
 
-async function readEarlierDeletions(store: UndoStore, { parts }: Selected): Promise<Caveat[]> {
+async function readEarlierDeletions(store: UndoStore, selected: Selected): Promise<Caveat[]> {
   const caveats: Caveat[] = [];
-  for (const part of parts) {
-    const deletions = part.kind === "deletion" && (await findEarlierDeletions(store, part.root));
-    if (deletions) caveats.push({ kind: "earlierDeletions", effect: "note", ...deletions });
+  const isChosen = (change: Change) => partOf(selected, change) !== undefined;
+  for (const part of selected.parts) {
+    const deletions = part.kind === "deletion" && (await findEarlierDeletions(store, part.root, isChosen));
+    if (deletions) caveats.push({ kind: "earlierDeletions", effect: "incomplete", ...deletions });
   }
   return caveats;
 }

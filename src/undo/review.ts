@@ -29,7 +29,10 @@ export async function review(store: UndoStore, draft: Draft, options: PolicyOpti
   const applies = (caveat: Caveat) =>
     caveat.kind !== "laterGap" || (mayDiscard && !gaps.some(({ to }) => to === caveat.gap.to));
   const note = span === undefined ? "undo" : `undo ${[...new Set([span.from, span.to])].join("..")}`;
-  return withCaveats({ ...built, span, note }, draft.caveats.filter(applies));
+  const ambiguous = (objects.ambiguities ?? []).map(
+    (ambiguity): Caveat => ({ kind: "ambiguous", effect: "incomplete", ...ambiguity }),
+  );
+  return withCaveats({ ...built, span, note }, [...draft.caveats.filter(applies), ...ambiguous]);
 }
 
 /** Sets the caveats of a plan, and with them the consent that `apply` demands. */

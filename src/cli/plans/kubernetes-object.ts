@@ -3,6 +3,7 @@
 import {
   isKubernetesObject,
   type KubernetesObject,
+  locate,
   objectNameOf,
   parseKubernetesKey,
   viewObject,
@@ -30,11 +31,21 @@ export function subjectOf(step: Step): string {
   return keyText(toBytes(name ?? step.key));
 }
 
-/** Returns whether a step needs no attention, because a controller maintains its object. */
-export async function isRoutineObject({ action, key, after, remark, isLoss }: Step): Promise<boolean> {
-  if (after === undefined || isLoss) return false;
-  const { isDerived, isReplaceable } = await classifyValue(key, after);
-  return action === "kept" ? isReplaceable : isDerived && action === "create" && remark === undefined;
+/** Returns whether a step needs no attention, because a controller maintains its object or has cleaned it up. */
+export async function isRoutineObject({
+  action,
+  key,
+  before,
+  after,
+  remark,
+  isLoss,
+}: Step): Promise<boolean> {
+  const value = after ?? before;
+  if (value === undefined || isLoss) return false;
+  const { isDerived, isReplaceable } = await classifyValue(key, value);
+  if (action !== "kept") return isDerived && action === "create" && remark === undefined;
+  // Any other object that exists may be terminating unnoticed.
+  return isReplaceable || before === undefined || locate(key)?.resource === "jobs";
 }
 
 /** Returns the start of the diff of a step's object or merged value, and whether that is all of it. */

@@ -70,6 +70,7 @@ export interface PlanRun {
   readonly isPlanShown?: boolean;
   /** True if the user has read the caveats above a question. */
   readonly wasAsked?: boolean;
+  readonly view?: PlanView;
   /** What the user should read before confirming. It also follows the result. */
   readonly caveats?: readonly PrintedCaveat[];
   /** The caveats that need consent, if the user has given it. */
@@ -126,8 +127,8 @@ export abstract class PlanCommand extends ConnectedCommand {
       connected.client,
       given.operation ?? connected.options.operation ?? newOperationId(plan.base),
     );
-    const run = { ...given, operation, fields: { ...given.fields, ...authorFields } };
     const view = { isKeysOnly: flags.keys };
+    const run = { ...given, operation, view, fields: { ...given.fields, ...authorFields } };
     if (flags["dry-run"]) return this.#printDryRun(plan, run, authors, view);
     if (plan.writeCount === 0) return this.#report(new Journal(plan), run, undefined, undefined);
 
@@ -235,6 +236,7 @@ export abstract class PlanCommand extends ConnectedCommand {
         fields,
         caveats: run.caveats ?? [],
         overwriteHint: overwriteHintOf(command, overwriteCommand),
+        showsConflicts: !run.wasAsked && !run.view?.isKeysOnly,
       });
     else await printReport(out, journal, { listsWrites: false, isPlanShown, fields });
     // After a question, only what explains the exit code is worth repeating.

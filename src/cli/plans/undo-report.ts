@@ -12,7 +12,7 @@ import { toLine } from "../framework/output/escape.ts";
 import type { JsonRecord } from "../framework/output/json-records.ts";
 import type { Output } from "../framework/output/output.ts";
 import { authorsText } from "../framework/output/stamp-text.ts";
-import { subjectOf } from "./kubernetes-object.ts";
+import { isRoutineObject, kubernetesObjectOf, shortDiffOf, subjectOf } from "./kubernetes-object.ts";
 import { LINE_COLUMNS, label, printReport, writeActions } from "./report.ts";
 
 /** Maximum number of keys that a line names. */
@@ -52,6 +52,8 @@ interface UndoResult {
   readonly doubtful: KeyGroup;
   /** The steps with a remark of the policy for Kubernetes that have their planned outcome. */
   readonly remarked: Step[];
+  /** The first objects that the plan has found in conflict. */
+  readonly conflicts: Step[];
   /** True if every key of the plan has its wanted state. */
   isRestored: boolean;
 }
@@ -61,13 +63,15 @@ export interface UndoReportOptions {
   readonly caveats: readonly { readonly effect: Effect }[];
   /** The sentence that says how to restore the kept keys too. */
   readonly overwriteHint: string;
+  /** If true, a terminal gets the diffs of conflicting objects, which the user has to correct by hand. */
+  readonly showsConflicts: boolean;
 }
 
 /** Prints the result. Returns the exit code, or undefined if every key has its wanted state. */
 export async function printUndoReport(
   out: Output,
   journal: Journal,
-  { fields, caveats, overwriteHint }: UndoReportOptions,
+  { fields, caveats, overwriteHint, showsConflicts }: UndoReportOptions,
 ): Promise<ExitCode | undefined> {
   const result = resultOf(journal);
   const { discarded, kept, merged, partial, leased, doubtful } = result;
@@ -79,11 +83,12 @@ export async function printUndoReport(
       keys.line("  "),
     ]),
     ...authorLines("Kept later", kept, `  ${label("conflict")}`),
+    ...(showsConflicts && out.format === "table" ? await conflictLines(result.conflicts) : []),
     ...authorLines("Went back only to the", partial, "  "),
     ...(kept.size + partial.size > 0 ? [overwriteHint] : []),
     ...leasedLines(leased),
     ...doubtfulLines(doubtful),
-    ...objectLines(result.remarked),
+    ...(await objectLines(result.remarked)),
   ];
   if (out.format === "table") {
     for (const line of [headline, ...writtenLines(result), ...remarks]) await out.line(line);
@@ -115,12 +120,15 @@ function resultOf(journal: Journal): UndoResult {
     leased: new KeyGroup(),
     doubtful: new KeyGroup(),
     remarked: [],
+    conflicts: [],
     isRestored: true,
   };
   // Each pass over a large plan reads it from disk, so this one collects everything.
   for (const [step, outcome] of journal.results()) {
     result.isRestored &&= isComplete([[step, outcome]], []);
     if (step.remark !== undefined && !isMerge(step) && outcome === step.action) result.remarked.push(step);
+    if (step.action === "conflict" && result.conflicts.length < NAMED_KEYS_MAX && kubernetesObjectOf(step))
+      result.conflicts.push(step);
     if (isWrite(outcome)) {
       written[outcome].add(step);
       addKey(result.discarded, step, step.laterAuthors);
@@ -171,6 +179,15 @@ function authorLines(verb: string, groups: KeysByAuthor, start: string): string[
   ]);
 }
 
+async function conflictLines(conflicts: readonly Step[]): Promise<string[]> {
+  const lines: string[] = [];
+  for (const step of conflicts) {
+    const diff = (await shortDiffOf(step)).lines;
+    if (diff.length > 0) lines.push(`From the current to the earlier ${subjectOf(step)}:`, ...diff);
+  }
+  return lines;
+}
+
 function leasedLines(leased: KeyGroup): string[] {
   if (leased.count === 0) return [];
   return [
@@ -181,30 +198,30 @@ function leasedLines(leased: KeyGroup): string[] {
   ];
 }
 
-/** Explains each remark of the policy for Kubernetes once. It names every object, unless a controller makes up for it. */
-function objectLines(remarked: readonly Step[]): string[] {
-  const groups = new Map<string, Step[]>();
+/** Explains each remark of the policy for Kubernetes once, and names its objects. What a controller makes up for is only counted. */
+async function objectLines(remarked: readonly Step[]): Promise<string[]> {
+  const groups = new Map<string, string[]>();
+  let routineCount = 0;
   for (const step of remarked) {
-    const verdict = isWrite(step.action)
-      ? "Restored, but"
-      : step.isLoss
-        ? "Not undone:"
-        : "Left to Kubernetes:";
+    if (await isRoutineObject(step)) {
+      routineCount++;
+      continue;
+    }
+    const verdict = isWrite(step.action) ? "Restored, but" : "Not undone:";
     const sentence = `${verdict} ${toLine(Buffer.from(step.remark ?? ""))}.`;
-    const steps = groups.get(sentence) ?? [];
-    steps.push(step);
-    groups.set(sentence, steps);
+    const names = groups.get(sentence) ?? [];
+    names.push(`  ${subjectOf(step)}`);
+    groups.set(sentence, names);
   }
-  return [...groups].flatMap(([sentence, steps]) => {
-    const named = steps.filter(
-      ({ action, isLoss }, index) => isLoss || isWrite(action) || index < NAMED_KEYS_MAX,
-    );
-    return [
+  return [
+    ...(routineCount > 0
+      ? [`Left to Kubernetes: ${countText(routineCount, "object")} that it maintains.`]
+      : []),
+    ...[...groups].flatMap(([sentence, names]) => [
       ...wrap(sentence, "", LINE_COLUMNS).split("\n"),
-      ...named.map((step) => `  ${subjectOf(step)}`),
-      ...(steps.length > named.length ? [`  and ${steps.length - named.length} more`] : []),
-    ];
-  });
+      ...names,
+    ]),
+  ];
 }
 
 function doubtfulLines(doubtful: KeyGroup): string[] {

@@ -4,6 +4,7 @@ import { UndoError, type UndoProblem } from "../../history/index.ts";
 import { toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
+import { commandTextFor, plainInvocation } from "../../lib/text/command-text.ts";
 import { countText } from "../../lib/text/format.ts";
 import {
   isMerge,
@@ -53,6 +54,7 @@ const problems: Record<UndoProblem["kind"], readonly [UndoRejectedError["problem
   nothingSelected: ["noChanges"],
   futureRevision: ["noChanges"],
   noNamespaceDeletion: ["noChanges"],
+  severalNamespaces: ["noChanges"],
   severalNotes: ["noChanges"],
   gap: ["missingHistory", 'to undo the rest, run "metastore undo" with --skip-gaps'],
   unaccepted: ["missingHistory", 'to undo anyway, run "metastore undo" with --skip-gaps'],
@@ -122,11 +124,14 @@ async function makePlan(
   return toPlan(keys, scope, planned);
 }
 
-/** Returns a caveat as one text, with the keys that it gives as examples. */
+/** Returns a caveat as one text, with the keys that it gives as examples, and the commands among which the user has to choose. */
 export function caveatLine(caveat: Caveat): string {
-  const { sentence, keys = [] } = caveatText(caveat);
+  const { sentence, keys = [], advice = [] } = caveatText(caveat);
   const examples = keys.map((key) => JSON.stringify(toUtf8(key))).join(", ");
-  return keys.length === 0 ? sentence : `${sentence} They include ${examples}.`;
+  const choices = (caveat.kind === "ambiguous" ? advice : []).flatMap(({ text, command }) =>
+    command ? `${text}: "${commandTextFor(plainInvocation, ...command)}".` : [],
+  );
+  return [sentence, ...(keys.length > 0 ? [`They include ${examples}.`] : []), ...choices].join(" ");
 }
 
 function toPlan(keys: StoreCalls, scope: Scope, planned: PlannedUndo): UndoPlan {

@@ -50,8 +50,9 @@ export interface Choice {
 export type Part = Selection & {
   /** The ID, if the part was chosen by one. */
   readonly idText?: string;
-} & (
-    | { readonly kind: "period" }
+} & /** A period can be limited to a Kubernetes namespace, which its filter does not show. */
+  (
+    | { readonly kind: "period"; readonly namespace?: string }
     /** Open revisions reach to the present. */
     | { readonly kind: "revisions"; readonly isSingle: boolean; readonly isOpen: boolean }
     /** An entry of a list. Its check value has proved that none of its changes is missing. */

@@ -18,6 +18,7 @@ import {
   locate,
   routineNameOf,
 } from "../../kubernetes/index.ts";
+import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
 import { followCascades, keysOfCluster } from "../change-sets/cascades/cascades.ts";
 import {
@@ -35,7 +36,8 @@ import {
   versionOf,
 } from "../change-sets/cascades/object-state.ts";
 import { findClusters } from "../change-sets/cascades/select-deletion.ts";
-import type { Part } from "../change-sets/choice.ts";
+import type { Part, Parts } from "../change-sets/choice.ts";
+import { hullOf } from "../change-sets/undone.ts";
 import type { KeyStep } from "../key-rules/planner.ts";
 import {
   nextReleaseKeyOf,
@@ -43,10 +45,14 @@ import {
   readLastUpdate,
   readPossiblyMarked,
   UNINSTALL_MS_MAX,
+  type Unmarked,
+  unknownVersionsOf,
   unmarkedVersionOf,
 } from "./encrypted-marks.ts";
 import type { Intent } from "./object-rules.ts";
 import type { ObjectIntents } from "./object-steps.ts";
+import { ambiguitiesOf, type Doubt } from "./readings.ts";
+import { findRivalries, type Rivalry } from "./rivals.ts";
 
 export interface IntentOptions {
   readonly overwrites?: boolean | undefined;
@@ -57,8 +63,8 @@ export interface IntentOptions {
 /** The last removal of each of some objects. */
 export type Removals = ReadonlyMap<ByteString, Pick<Change, "revision" | "stamp">>;
 
-/** The version to restore for each removal of an encrypted object. */
-type UnmarkedVersions = ReadonlyMap<ObjectChange, ReturnType<typeof unmarkedVersionOf>>;
+/** The version to restore for each removal of an unreadable object. */
+type UnmarkedVersions = ReadonlyMap<ObjectChange, Unmarked>;
 
 /** The chosen objects once all their changes are known. None of these methods changes them. */
 export type CollectedObjects = Pick<ChosenObjects, "has" | "isEdit" | "readIntents">;
@@ -145,7 +151,10 @@ export class ChosenObjects {
         missing,
       )) {
         const isImplied = change.revision > query.to || (isRoot(change) && !part.includes(change));
-        if (isImplied && !this.#changes.get(change.key)?.some(({ revision }) => revision === change.revision))
+        const chosen = this.#changes.get(change.key);
+        // An operator can create an object again while its owner is terminating. The user has chosen the earlier one.
+        const isRival = chosen !== undefined && (change.before?.createRevision ?? 0) > query.to;
+        if (isImplied && !isRival && !chosen?.some(({ revision }) => revision === change.revision))
           yield change;
       }
     }
@@ -190,28 +199,37 @@ export class ChosenObjects {
   }
 
   /** @param othersRemovals - The removals that are not chosen. */
-  async readIntents(
-    parts: readonly Part[],
-    othersRemovals: Removals,
-    options: IntentOptions,
-  ): Promise<ObjectIntents> {
-    const present = parts[0]?.point.revision ?? 0;
+  async readIntents(parts: Parts, othersRemovals: Removals, options: IntentOptions): Promise<ObjectIntents> {
+    const present = parts[0].point.revision;
     const unmarked = await this.#readUnmarked(options.prefersEarlierEncrypted === true, present);
+    const rivalries = findRivalries(this.#changes, (change) => unmarked.get(change)?.wanted);
     return {
       isExplicit: parts.every((part) =>
         part.kind === "revisions" ? part.isSingle : part.idText !== undefined,
       ),
       possiblyMarked: this.possiblyMarked,
-      intentOf: (step) => this.#intentOf(step, unmarked, othersRemovals, options.overwrites === true),
+      intentOf: (step) =>
+        this.#intentOf(step, rivalries.get(step.key), unmarked, othersRemovals, options.overwrites === true),
+      ambiguitiesOf: (doubts) => (doubts.size === 0 ? [] : ambiguitiesOf(doubts, parts, this.#spanIn(parts))),
     };
   }
 
-  /** Reads what preceded the removals of encrypted objects. */
+  /** Returns the span of the chosen changes, without those before and after the parts that these imply. */
+  #spanIn(parts: Parts): Span {
+    const selected = hullOf(parts.map(({ query }) => query));
+    const changes = [...this.#changes.values()].flat();
+    const { from, to } = hullOf(changes.map(({ revision }) => ({ from: revision, to: revision })));
+    return { from: Math.max(from, selected.from), to: Math.min(to, selected.to) };
+  }
+
+  /** Reads what preceded the removals of unreadable objects. */
   async #readUnmarked(prefersEarlier: boolean, present: number): Promise<UnmarkedVersions> {
-    const unmarked = new Map<ObjectChange, ReturnType<typeof unmarkedVersionOf>>();
+    const unmarked = new Map<ObjectChange, Unmarked>();
     const removals = [...this.#changes.values()]
       .flat()
-      .filter(({ before, after }) => !after && before?.encryptionKey !== undefined && before.version > 1)
+      .filter(
+        ({ before, after }) => !after && before && !before.object && !before.isErased && before.version > 1,
+      )
       .sort((left, right) => left.revision - right.revision);
     const updates = await this.#updatesBefore(removals);
     const foregroundMarks = await readForegroundMarks(this.#store, [...updates.values()].flat(), present);
@@ -225,9 +243,19 @@ export class ChosenObjects {
             ?.findLast((each) => each.revision < revision && (isLive(each.before) || isLive(each.after))),
         )
         .find((change) => change && beginsDeletion(change));
+      const isSameKey = (update: ObjectChange) => update.before?.createRevision === before?.createRevision;
+      if (before?.encryptionKey === undefined) {
+        const unknown = unknownVersionsOf(removal, updates.get(key)?.filter(isSameKey) ?? []);
+        // The updates that a cascade has brought into the choice are as doubtful as any.
+        const isInCascade = (change: ObjectChange) =>
+          cascade !== undefined && change.revision > cascade.revision && isSameKey(change);
+        for (const change of [removal, ...(this.#changes.get(key)?.filter(isInCascade) ?? [])])
+          unmarked.set(change, change === removal || unknown.versions ? unknown : { wanted: change.before });
+        continue;
+      }
       const known = updates.get(key) ?? (cascade || next ? [] : await readLastUpdate(this.#store, removal));
       const clues = {
-        updates: known.filter((update) => update.before?.createRevision === before?.createRevision),
+        updates: known.filter(isSameKey),
         foregroundMarks,
         cascadeFrom: cascade?.revision,
         isLatestRelease:
@@ -242,11 +270,13 @@ export class ChosenObjects {
   /** Returns undefined for another program's key, and if only the status of an object has changed. */
   #intentOf(
     step: KeyStep,
+    rivalry: Rivalry | undefined,
     unmarked: UnmarkedVersions,
     othersRemovals: Removals,
     overwrites: boolean,
   ): Intent | undefined {
-    const changes = this.#changes.get(step.key) ?? [];
+    const [life, ...rivals] = rivalry?.lives ?? [];
+    const changes = life ?? this.#changes.get(step.key) ?? [];
     const last = changes.at(-1);
     if (last === undefined || this.#decoder === undefined) return undefined;
     // As for any key, the undo goes back only to what others wrote between two chosen changes.
@@ -255,16 +285,20 @@ export class ChosenObjects {
     );
     const first = changes[0] as ObjectChange;
     const start = overwrites ? first : (resumed ?? first);
-    const { wanted, remark, isLoss } = unmarked.get(start) ?? { wanted: start.before };
+    const current = stateOf(this.#decoder, step.current);
+    const { versions, remark, isLoss, ...guess }: Unmarked = unmarked.get(start) ?? { wanted: start.before };
+    // If the object exists with one of the doubtful versions, the user has chosen that one.
+    const wanted = versions?.find(({ value }) => value === current?.value) ?? guess.wanted;
     const deletion = changes.findLast(
       (change) => wanted && change.before && beginsDeletion(change) && isSameObject(wanted, change.before),
     );
-    const current = stateOf(this.#decoder, step.current);
     const isRestored = deletion && !isLive(last.after) && isLive(current);
     return {
       wanted,
       remark,
       isLoss,
+      doubt: isLive(current) ? undefined : doubtOf(rivalry, versions),
+      rivals: rivals.flatMap(([{ before }]) => before ?? []),
       last: last.after ?? last.before,
       isDeletion: deletion !== undefined || !isLive(last.after),
       isOnlyDeletion: isRestored === true && deletion === start,
@@ -314,6 +348,11 @@ export class ChosenObjects {
         updates.set(change.key, [...(updates.get(change.key) ?? []), change]);
     return updates;
   }
+}
+
+function doubtOf(rivalry: Rivalry | undefined, versions: Unmarked["versions"]): Doubt | undefined {
+  if (rivalry?.readings !== undefined) return { kind: "rivals", readings: rivalry.readings };
+  return versions && { kind: "versions", versions };
 }
 
 /** Returns whether only a controller or an undo can have written an object between two changes. */

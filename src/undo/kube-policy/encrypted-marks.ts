@@ -1,6 +1,6 @@
 /**
- * Chooses the version of a removed object whose values are encrypted. Its last write may have been the mark of its deletion, or a
- * rotated password. The last version is restored, unless there is evidence of a mark.
+ * Chooses the version of a removed object whose values are unreadable. Its last write may have been the mark of its deletion, or a
+ * rotated password. An encrypted object gets its last version, unless there is evidence of a mark.
  */
 
 import { type HistoryStore, ignoringGaps, type KeySet, onlyKey } from "../../history/index.ts";
@@ -47,10 +47,28 @@ export function nextReleaseKeyOf(key: ByteString): ByteString | undefined {
   return record && (`${record.release}${record.number + 1}` as ByteString);
 }
 
+/** The version that the undo of a removal restores. */
+export interface Unmarked {
+  readonly wanted: State | undefined;
+  readonly remark?: string;
+  readonly isLoss?: boolean;
+  /** Set if only the user can choose, to the versions that are still kept, oldest first. */
+  readonly versions?: readonly State[];
+}
+
+/** The size of a mark is known only for protobuf under Kubernetes' own encryption, so in another encoding any recent update may be one. */
+export function unknownVersionsOf(removal: ObjectChange, updates: readonly ObjectChange[]): Unmarked {
+  const recent = updates.filter(
+    (update) => update.revision < removal.revision && !(msBetween(update, removal) > UNINSTALL_MS_MAX),
+  );
+  const versions = [removal, ...recent].flatMap(({ before }) => (before && !before.isErased ? before : []));
+  return { wanted: removal.before, ...(recent.length > 0 && { versions: versions.reverse() }) };
+}
+
 export function unmarkedVersionOf(
   removal: ObjectChange,
   { updates, foregroundMarks, cascadeFrom, isLatestRelease, prefersEarlier }: MarkClues,
-): { readonly wanted: State | undefined; readonly remark?: string; readonly isLoss?: boolean } {
+): Unmarked {
   const [last] = updates;
   if (cascadeFrom !== undefined)
     return { wanted: (updates.findLast(({ revision }) => revision > cascadeFrom) ?? removal).before };

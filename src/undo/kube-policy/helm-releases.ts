@@ -68,24 +68,16 @@ export async function readNewRecords(
 }
 
 /**
- * Returns the verdict of a record to write, if that would not give a whole release.
+ * Returns the verdict of the records to write, if those would not give a whole release.
  * @param newRecord - The release's entry in the result of {@link readNewRecords}.
  */
 export function releaseVerdictFor(
-  record: Decision,
   records: readonly Decision[],
   newRecord: number | undefined,
 ): Verdict | undefined {
   const old = records.filter(({ wanted }) => wanted !== undefined);
   if (newRecord !== undefined) return outdated(old, newRecord);
-  // The chosen changes can include the deletions of two installations.
-  const successorsOf = ({ removal }: Decision) =>
-    old.filter(({ wanted }) => removal && (wanted?.createRevision ?? 0) > removal.revision);
-  const successors = successorsOf(record);
-  if (successors.length > 0)
-    return outdated([record], Math.min(...successors.map(({ step }) => numberOf(step.key))));
-  const isMissing = (each: Decision) =>
-    ["kept", "conflict"].includes(each.verdict.action) && successorsOf(each).length === 0;
+  const isMissing = ({ verdict }: Decision) => ["kept", "conflict"].includes(verdict.action);
   return old.some(isMissing)
     ? { action: "kept", remark: "another record of its Helm release is not restored", isLoss: true }
     : undefined;

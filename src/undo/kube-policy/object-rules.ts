@@ -1,16 +1,10 @@
 /** The rules of the policy that need only the versions of one object. docs/operations/undo-kubernetes.md gives their reasons. */
 
 import type { Change } from "../../history/index.ts";
-import {
-  DEFINITIONS,
-  holdsObject,
-  isCustomResource,
-  isTransient,
-  type Location,
-} from "../../kubernetes/index.ts";
+import { DEFINITIONS, holdsObject, isTransient, type Location } from "../../kubernetes/index.ts";
 import type { KeyAction, StepRemarks } from "../../plan/index.ts";
+import { isJobExpiry } from "../change-sets/cascades/expired-job.ts";
 import {
-  hasFinalizer,
   isDerived,
   isLive,
   isMarked,
@@ -26,6 +20,14 @@ import {
   valuesAt,
 } from "../change-sets/cascades/object-state.ts";
 import type { KeyStep } from "../key-rules/planner.ts";
+import type { Doubt } from "./readings.ts";
+
+const doubtRemarks: Record<Doubt["kind"], string> = {
+  rivals:
+    "several objects of its name, or installations of its Helm release, were deleted, and only one can come back",
+  versions:
+    "it is unreadable and was updated just before its removal, so its last versions may be marked for deletion",
+};
 
 /** What the chosen changes ask for. */
 export interface Intent extends Pick<StepRemarks, "remark" | "isLoss" | "keptAuthors"> {
@@ -41,6 +43,10 @@ export interface Intent extends Pick<StepRemarks, "remark" | "isLoss" | "keptAut
   removal?: Pick<Change, "revision" | "stamp"> | undefined;
   /** True if more than the status has changed since the chosen changes. */
   readonly hasLaterChange?: boolean;
+  /** Set if the user has to choose what to restore. */
+  readonly doubt?: Doubt | undefined;
+  /** The other deleted objects of the same name. */
+  readonly rivals?: readonly State[] | undefined;
 }
 
 export interface Candidate extends Intent {
@@ -74,11 +80,13 @@ export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit
   const { location, wanted, current, isDeletion } = candidate;
   if (isTransient(location.resource)) return transientVerdictFor(candidate);
   if (wanted?.value === current?.value) return { action: "unchanged" };
+  if (candidate.doubt !== undefined) return kept(candidate, doubtRemarks[candidate.doubt.kind]);
   if (isDerived(location, wanted ?? current) && !(isDeletion && isLive(wanted)) && !isExplicit)
     return { action: "ignored" };
   if (wanted === undefined)
     return kept(candidate, "undo never deletes an object, because that would bypass its finalizers");
   if (isMarked(wanted)) return kept(candidate, "its earlier version is marked for deletion");
+  if (wanted.isErased) return kept(candidate, "its earlier value has been erased");
   if (!holdsObject(candidate.step.key, wanted.value))
     return kept(candidate, "its earlier value is not an object");
   if (current !== undefined && isReplaced(candidate, wanted, current))
@@ -90,11 +98,15 @@ export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit
     );
   if (isLive(current)) return editVerdictFor(candidate, overwrites);
   if (!isDeletion) return kept(candidate, "it was deleted later; undo that deletion first");
-  if (isErased(candidate))
-    return kept(
-      candidate,
-      "its reclaim policy was Delete, so its data is gone; restore the data from a backup",
-    );
+  if (hasLostData(candidate)) return kept(candidate, "its reclaim policy was Delete, so its data is gone");
+  if (losesRetain(wanted, current ?? candidate.lastStored))
+    return kept(candidate, "it has got the reclaim policy Retain since the plan was made; repeat the undo");
+  if (candidate.lastDeletion && isJobExpiry(candidate.lastDeletion))
+    return {
+      action: "kept",
+      remark: "its time to live has ended, so Kubernetes would delete it again",
+      isLoss: isExplicit,
+    };
   if (candidate.hasLaterChange && !overwrites) return { action: "conflict" };
   const remark = remarkFor(candidate);
   return { action: current === undefined ? "create" : "overwrite", remark, isLoss: candidate.isLoss };
@@ -143,6 +155,8 @@ function hazardOf(
     return "its earlier version has another size, and undo cannot resize a volume";
   if (isStorage && latest !== undefined && isOwnedByPod(wanted) && !isOwnedByPod(latest))
     return "its earlier version belongs to a pod, so Kubernetes would delete it with that pod";
+  if (losesRetain(wanted, latest))
+    return "its earlier version has the reclaim policy Delete, so Kubernetes would erase its data with its claim";
   if (resource === "jobs" && progressOf(latest) > progressOf(wanted))
     return "its earlier version has an older status, so finished work would run again";
   const isScaledDown = Number(textAt(wanted, "spec.replicas")) < Number(textAt(latest, "spec.replicas"));
@@ -176,39 +190,17 @@ function remarkFor({
   wanted,
   current,
   lastStored,
-  lastDeletion,
   remark,
 }: Candidate): string | undefined {
   const latest = current ?? lastStored ?? wanted;
-  // Administrators set the policy of a terminating volume to Retain in order to save its data.
-  const losesRetain = erasesOnRelease(wanted) && !erasesOnRelease(latest);
   const losesRun = textAt(latest, "status.lastScheduleTime") > textAt(wanted, "status.lastScheduleTime");
-  const isRollingOut =
-    resource === "statefulsets" &&
-    textAt(current, "status.currentRevision") !== textAt(current, "status.updateRevision");
-  const generation = textAt(wanted, "metadata.generation");
-  const observed = ["status", "status.conditions"].flatMap((path) =>
-    valuesAt(wanted, `${path}.observedGeneration`),
-  );
-  const seemsReconciled =
-    isCustomResource(resource) &&
-    isLive(current) &&
-    generation !== textAt(current, "metadata.generation") &&
-    observed.includes(Number(generation));
   const isUnfinishedJob =
     resource === "jobs" && !textAt(wanted, "status.conditions.type").includes("Complete");
   return joinRemarks(
     remark,
     isUnfinishedJob &&
       "it had not completed, and keeps its old start time and failures; if it does not run, create a new Job",
-    isRollingOut &&
-      "if a pod of the undone version is not ready, delete that pod, because a StatefulSet does not replace it",
-    seemsReconciled &&
-      "its old status says that it is reconciled, so its operator may not notice the undo until its spec changes again",
-    losesRetain && "its reclaim policy is Delete again, so deleting its claim erases its data",
     losesRun && "it has an older lastScheduleTime, so it may repeat its latest run if that Job is gone",
-    hasFinalizer(lastDeletion?.after, "orphan") &&
-      "its deletion orphaned its dependents, which have no owner unless a controller adopts them or their changes are undone too",
   );
 }
 
@@ -242,7 +234,20 @@ export function erasesOnRelease(volume: State | undefined): boolean {
   return textAt(volume, "spec.persistentVolumeReclaimPolicy") === "Delete";
 }
 
-function isErased({ current, wanted, lastStored }: Candidate): boolean {
+export function isRetained(volume: State | undefined): boolean {
+  return textAt(volume, "spec.persistentVolumeReclaimPolicy") === "Retain";
+}
+
+export function losesRetain(wanted: State | undefined, latest: State | undefined): boolean {
+  return erasesOnRelease(wanted) && isRetained(latest);
+}
+
+/** Returns whether Kubernetes has erased the data of a volume, or has begun to. */
+export function hasLostData({
+  current,
+  wanted,
+  lastStored,
+}: Pick<Candidate, "current" | "wanted" | "lastStored">): boolean {
   if (erasesOnRelease(current) && textAt(current, "status.phase") === "Released") return true;
   // Kubernetes marks an object that has finalizers. Without a mark, the key was deleted directly, which leaves the data.
   const isDirect = isLive(lastStored) && valuesAt(lastStored, "metadata.finalizers").length > 0;

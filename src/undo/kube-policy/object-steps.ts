@@ -1,8 +1,10 @@
 /** Separates the steps of Kubernetes' objects from those of plain keys. It reads nothing, unlike the policy that then decides them. */
 
 import { COMPACTION_KEY, holdsObject, routineNameOf } from "../../kubernetes/index.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
 import type { KeyStep } from "../key-rules/planner.ts";
 import type { Intent } from "./object-rules.ts";
+import type { Ambiguity, Doubt } from "./readings.ts";
 
 /** What the user has asked for. */
 export interface ObjectIntents {
@@ -12,6 +14,8 @@ export interface ObjectIntents {
   readonly intentOf?: (step: KeyStep) => Intent | undefined;
   /** The `kept` steps of objects without a chosen change. */
   readonly possiblyMarked?: readonly KeyStep[];
+  /** Returns the commands with which the user decides the doubts of some intents. */
+  readonly ambiguitiesOf?: (doubts: ReadonlyMap<ByteString, Doubt>) => Ambiguity[];
 }
 
 /** The step that the rules for plain keys give one of Kubernetes' keys. */

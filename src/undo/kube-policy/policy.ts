@@ -3,6 +3,7 @@
 import { ignoringGaps, keySetOf, UNKNOWN_AUTHOR, UndoError, type UndoStore } from "../../history/index.ts";
 import { DEFINITIONS, type Decoder, type Location, loadDecoder, locate } from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
 import { type ControllerManagerNeed, isWrite } from "../../plan/index.ts";
 import {
   beginsDeletion,
@@ -21,23 +22,36 @@ import { readStaleObjects } from "./encryption-keys.ts";
 import { readHiddenOwners } from "./hidden-owners.ts";
 import { readLastVersions } from "./last-versions.ts";
 import { readManifestTest } from "./manifests.ts";
-import { type Candidate, type Decision, verdictFor, withLaterEdit, withSafeVersion } from "./object-rules.ts";
+import {
+  type Candidate,
+  type Decision,
+  joinRemarks,
+  verdictFor,
+  withLaterEdit,
+  withSafeVersion,
+} from "./object-rules.ts";
 import type { ObjectSteps } from "./object-steps.ts";
+import type { Ambiguity, Doubt } from "./readings.ts";
 import { type RelationOptions, Relations } from "./relations.ts";
+import { withRetainKept } from "./retained-volumes.ts";
 import { folderOf, readSurroundings } from "./surroundings.ts";
 
 /** The resources besides the usual owners whose deletion makes kube-controller-manager delete other objects. */
 const cascadingResources = new Set(["namespaces", "services", "nodes", DEFINITIONS]);
 const IGNORED_REMARK = "Kubernetes maintains pods, events, leases, allocations and status by itself";
+const MERGE_REMARK = "--merge does not apply to Kubernetes objects; correct the field with kubectl";
 
 export interface PolicyOptions extends Pick<RelationOptions, "overwrites"> {
   /** If true, a value is restored although later writes have used another encryption key. */
   readonly acceptsOldEncryptionKey?: boolean | undefined;
+  /** If true, each conflict says that objects are not merged. */
+  readonly merges?: boolean | undefined;
 }
 
 export interface PolicyResult {
   readonly steps: readonly { readonly step: KeyStep; readonly rank?: number | undefined }[];
   readonly controllerManager?: ControllerManagerNeed | undefined;
+  readonly ambiguities?: readonly Ambiguity[] | undefined;
 }
 
 export class KubernetesPolicy {
@@ -102,6 +116,7 @@ export class KubernetesPolicy {
     const decisions = candidates
       .map(withLaterEdit)
       .map(withSafeVersion)
+      .map((candidate) => withRetainKept(decoder, candidate))
       .map(
         (candidate): Decision => ({ ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) }),
       );
@@ -115,8 +130,16 @@ export class KubernetesPolicy {
     relations.apply();
     await this.#assertDefinitionsAreQuiet(writes, since);
     this.#ignored = decisions.find(({ verdict }) => verdict.action === "ignored")?.step ?? this.#ignored;
+    const doubts = new Map<ByteString, Doubt>();
+    for (const decision of decisions) {
+      const { step, doubt, verdict } = decision;
+      if (doubt !== undefined && verdict.action === "kept") doubts.set(step.key, doubt);
+      if (verdict.action === "conflict" && this.#options.merges)
+        decision.verdict = { ...verdict, remark: joinRemarks(verdict.remark, MERGE_REMARK), isLoss: true };
+    }
     return {
       steps: [...manifests, ...decisions.flatMap(stepsOf)],
+      ambiguities: this.#objects.intents.ambiguitiesOf?.(doubts),
       controllerManager: managerNeedOf(decisions, relations),
     };
   }

@@ -1,6 +1,12 @@
 /** The rules of the policy that relate an object to others: its namespace, its definition, its owners, its volume and its addresses. */
 
-import { containerKeysOf, keyOfNamespace, locate, releaseRecordOf } from "../../kubernetes/index.ts";
+import {
+  containerKeysOf,
+  isCustomResource,
+  keyOfNamespace,
+  locate,
+  releaseRecordOf,
+} from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { isWrite } from "../../plan/index.ts";
 import {
@@ -11,6 +17,7 @@ import {
   type State,
   textAt,
   uidOf,
+  valuesAt,
 } from "../change-sets/cascades/object-state.ts";
 import { recordsByRelease, releaseVerdictFor } from "./helm-releases.ts";
 import { verdictWithout } from "./hidden-owners.ts";
@@ -62,6 +69,7 @@ export class Relations {
     const outlook: Outlook = {
       stateOf: (key) => this.#stateAfter(key),
       isSkipped: (key) => ["kept", "conflict"].includes(this.#byKey.get(key)?.verdict.action ?? ""),
+      lostVolumes: this.#surroundings.lostVolumes,
     };
     for (const decision of decisions) {
       const { verdict } = decision;
@@ -82,6 +90,7 @@ export class Relations {
     decision.rank = decision.wanted?.createRevision ?? 0;
     const obstacle =
       this.#missingContainer(decision) ??
+      this.#missingVersion(decision) ??
       this.#missingOwner(decision) ??
       this.#missingAccount(decision) ??
       this.#missingClaim(decision) ??
@@ -99,11 +108,7 @@ export class Relations {
     const { release } = releaseRecordOf(decision.step.key) ?? {};
     return (
       release &&
-      releaseVerdictFor(
-        decision,
-        this.#releases.get(release) ?? [],
-        this.#surroundings.newRecords.get(release),
-      )
+      releaseVerdictFor(this.#releases.get(release) ?? [], this.#surroundings.newRecords.get(release))
     );
   }
 
@@ -139,6 +144,22 @@ export class Relations {
     if (missing === undefined || isLive(current) || !hasNamespaces) return undefined;
     const { resource, name } = locate(missing) ?? {};
     return `its ${resource === "namespaces" ? "namespace" : "definition"} ${name} is deleted; undo that deletion first`;
+  }
+
+  /** kube-apiserver fails every list that has a resource in a version that it does not know. */
+  #missingVersion(decision: Decision): string | undefined {
+    const { location, wanted } = decision;
+    const key = isCustomResource(location.resource) ? containerKeysOf(location).at(-1) : undefined;
+    if (key === undefined) return undefined;
+    const defined = valuesAt(this.#stateAfter(key, decision), "spec.versions.name");
+    // An unreadable resource can have any version that its earlier definition has stored.
+    const stored = wanted?.object
+      ? wanted.object.apiVersion.split("/").slice(-1)
+      : valuesAt(this.#byKey.get(key)?.wanted, "status.storedVersions");
+    const lost = stored.find((version) => !defined.includes(version));
+    return lost === undefined || defined.length === 0
+      ? undefined
+      : `its definition no longer has the version ${lost}, and one such resource breaks every list of ${location.resource}; apply its manifest with a current version`;
   }
 
   #missingOwner(decision: Decision): string | undefined {

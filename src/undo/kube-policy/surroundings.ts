@@ -31,8 +31,9 @@ import {
 import { readNewRecords } from "./helm-releases.ts";
 import type { HiddenOwners } from "./hidden-owners.ts";
 import { accountLinkOf, boundKeyOf, replicaClaimsOf, scaledSetOf, volumeKeyOf } from "./links.ts";
-import type { Candidate, Decision } from "./object-rules.ts";
+import { type Candidate, type Decision, hasLostData, isRetained } from "./object-rules.ts";
 import { type OwnerKeys, readOwnerKeys } from "./owner-keys.ts";
+import { isBeingErased, type LostVolumes } from "./volume-remarks.ts";
 
 /** The fields whose values only one object of a resource can have, with their names in messages. */
 const allocatedFields = new Map<string, Record<string, string>>([
@@ -57,6 +58,7 @@ export interface Surroundings {
   readonly states: ReadonlyMap<ByteString, State | undefined>;
   /** The keys of the claims that StatefulSets have not created yet. */
   readonly unusedClaims: ReadonlySet<ByteString>;
+  readonly lostVolumes: LostVolumes;
   /** The key of the object that has an allocation, by the cluster's prefix followed by the allocation. */
   readonly holders: Map<string, ByteString>;
 }
@@ -134,13 +136,44 @@ export async function readSurroundings(
       scaledSetOf(candidate.location, candidate.current)?.key,
     ]),
     ...open.map(boundKeyOf),
+    ...open.flatMap(({ step, rivals = [] }) => rivals.map((claim) => volumeKeyOf(step.key, claim))),
     ...claims,
   ]);
   await read(claims.map((key) => volumeKeyOf(key, states.get(key))));
   const newRecords = await readNewRecords(store, decisions, since);
   const unusedClaims = await readUnusedClaims(store, writes, states, since.to);
   const holders = await readHolders(store, decoder, writes, since);
-  return { states, hiddenOwners, ownerKeysOf, newRecords, unusedClaims, holders };
+  const lostVolumes = await readLostVolumes(store, decoder, writes, states, since);
+  return { states, hiddenOwners, ownerKeysOf, newRecords, unusedClaims, lostVolumes, holders };
+}
+
+/** A claim without a volume may be the empty replacement of one whose deletion is not chosen. */
+async function readLostVolumes(
+  store: UndoStore,
+  decoder: Decoder,
+  writes: readonly Candidate[],
+  states: Surroundings["states"],
+  since: Span,
+): Promise<LostVolumes> {
+  const lost = writes.flatMap((claim) => {
+    const key = claim.location.resource === "persistentvolumeclaims" ? boundKeyOf(claim) : undefined;
+    const volume = key && states.get(key);
+    return key && (!volume || isBeingErased(volume)) ? key : [];
+  });
+  const retained = new Map<ByteString, string[]>();
+  const erased = new Set<ByteString>();
+  if (lost.length === 0) return { retained, erased };
+  const folders = new Set(lost.map((key) => folderOf(locate(key) as Location)));
+  for await (const { location, state } of readFolders(store, decoder, folders)) {
+    const claimKey = boundKeyOf({ location, wanted: state, current: state });
+    if (claimKey && isRetained(state))
+      retained.set(claimKey, [...(retained.get(claimKey) ?? []), location.name]);
+  }
+  const query = { keys: keySetOf({ prefixes: [...folders] }), ...since, only: "delete" } as const;
+  const onMissing = ignoringGaps("a volume whose removal is unknown is not reported as erased");
+  for await (const { key, before } of objectChanges(store, query, onMissing))
+    if (hasLostData({ current: undefined, wanted: undefined, lastStored: before })) erased.add(key);
+  return { retained, erased };
 }
 
 /** Reads who has the allocations of the resources to write. Only the objects that have changed since can have taken one. */
@@ -173,15 +206,23 @@ async function readAllHolders(
   prefixes: ReadonlySet<ByteString>,
 ): Promise<Surroundings["holders"]> {
   const holders = new Map<string, ByteString>();
-  for (const prefix of prefixes) {
-    const items = (await store.listKeys(prefix)).map((key) => ({ key }));
+  for await (const { key, location, state } of readFolders(store, decoder, prefixes))
+    for (const each of allocationsOf(location, state)) holders.set(location.prefix + each, key);
+  return holders;
+}
+
+/** Yields the current objects of some resources. */
+async function* readFolders(
+  store: UndoStore,
+  decoder: Decoder,
+  folders: ReadonlySet<ByteString>,
+): AsyncGenerator<{ key: ByteString; location: Location; state: State | undefined }, void> {
+  for (const folder of folders) {
+    const items = (await store.listKeys(folder)).map((key) => ({ key }));
     const versions = await readVersions(store, items);
     for (const [index, { key }] of items.entries()) {
       const location = locate(key);
-      if (location === undefined) continue;
-      for (const each of allocationsOf(location, stateOf(decoder, versions[index])))
-        holders.set(location.prefix + each, key);
+      if (location !== undefined) yield { key, location, state: stateOf(decoder, versions[index]) };
     }
   }
-  return holders;
 }

@@ -14,11 +14,20 @@ import {
 import { boundKeyOf, replicaClaimsOf, volumeKeyOf } from "./links.ts";
 import { type Decision, erasesOnRelease, joinRemarks } from "./object-rules.ts";
 
+/** What is known about the claims whose volumes are gone. */
+export interface LostVolumes {
+  /** The keys of the volumes that Kubernetes has erased. */
+  readonly erased: ReadonlySet<ByteString>;
+  /** The names of the retained volumes, by the key of the claim that they refer to. */
+  readonly retained: ReadonlyMap<ByteString, readonly string[]>;
+}
+
 /** The cluster as it is once the plan is written. */
 export interface Outlook {
   stateOf(key: ByteString): State | undefined;
   /** Returns whether the plan leaves an object as it is, and says so. */
   isSkipped(key: ByteString): boolean;
+  readonly lostVolumes: LostVolumes;
 }
 
 /** Returns what the user has to do about the volumes of a claim or of a StatefulSet, if anything. */
@@ -26,20 +35,34 @@ export function volumeRemarkFor(decision: Decision, outlook: Outlook): string | 
   const { location, step, verdict, wanted } = decision;
   const isSkipped = outlook.isSkipped(step.key);
   if (isSkipped && location.resource === "statefulsets") return replicaRemarkFor(decision, outlook);
-  const key = location.resource === "persistentvolumeclaims" ? boundKeyOf(decision) : undefined;
-  if (key === undefined) return undefined;
-  if (isWrite(verdict.action)) return writtenRemarkFor(decision, outlook.stateOf(key));
-  return isSkipped && !isDerived(location, wanted)
-    ? skippedRemarkFor(decision, outlook.stateOf(key))
-    : undefined;
+  if (location.resource !== "persistentvolumeclaims") return undefined;
+  if (isWrite(verdict.action)) return writtenRemarkFor(decision, outlook);
+  if (!isSkipped || isDerived(location, wanted)) return undefined;
+  const remarks = [wanted, ...(decision.rivals ?? [])].map((claim) => {
+    const key = volumeKeyOf(step.key, claim);
+    return key && skippedRemarkFor({ ...decision, wanted: claim }, outlook.stateOf(key));
+  });
+  return joinRemarks(...remarks);
 }
 
-function writtenRemarkFor({ wanted, current }: Decision, volume: State | undefined): string | undefined {
-  if (isLive(current)) return undefined;
-  const isTaken = !["", uidOf(wanted)].includes(textAt(volume, "spec.claimRef.uid"));
-  if (volume === undefined || isBeingErased(volume) || isTaken)
-    return "its volume is gone or belongs to another claim, so it has no data; restore the data from a backup";
-  return isLive(volume) ? undefined : "its volume is still terminating; undo that deletion too";
+/** Only data that is known to be gone justifies a backup, which loses whatever was written after it. */
+function writtenRemarkFor(decision: Decision, outlook: Outlook): string | undefined {
+  const { step, wanted, current } = decision;
+  const key = boundKeyOf(decision);
+  if (key === undefined || isLive(current)) return undefined;
+  const volume = outlook.stateOf(key);
+  const name = textAt(wanted, "spec.volumeName");
+  if (volume !== undefined && !isBeingErased(volume)) {
+    if (!["", uidOf(wanted)].includes(textAt(volume, "spec.claimRef.uid")))
+      return `its volume ${name} refers to another claim, ${textAt(volume, "spec.claimRef.name")}; to use its data, bind it to this claim again`;
+    return isLive(volume) ? undefined : "its volume is still terminating; undo that deletion too";
+  }
+  const retained = outlook.lostVolumes.retained.get(step.key) ?? [];
+  if (retained.length > 0)
+    return `its volume ${name} is gone, but another claim of its name has left the retained volume ${retained.join(" and ")}; to use that data, bind it to a claim again`;
+  return volume !== undefined || outlook.lostVolumes.erased.has(key)
+    ? `its volume ${name} is gone, so it has no data; restore the data from a backup`
+    : `its volume ${name} is deleted, and still has its data unless its reclaim policy was Delete; undo that deletion too`;
 }
 
 function skippedRemarkFor({ wanted, current }: Decision, volume: State | undefined): string | undefined {
@@ -70,7 +93,7 @@ function replicaRemarkFor(set: Decision, outlook: Outlook): string | undefined {
   return joinRemarks(...remarks);
 }
 
-function isBeingErased(volume: State): boolean {
+export function isBeingErased(volume: State): boolean {
   return erasesOnRelease(volume) && textAt(volume, "status.phase") === "Released";
 }
 

@@ -196,11 +196,88 @@ describe("metastore undo for a Kubernetes namespace", function () {
     await terminate("uninstalled");
     await client.delete(namespaceKey("uninstalled"));
     await compact();
-    const { stdout, stderr } = await run("undo --kubernetes-namespace uninstalled --yes");
+    const { stdout, stderr } = await run("undo --kubernetes-namespace uninstalled --yes", 6);
     const command = /leaves out 2 objects.*then run: metastore (undo [^\n]*)/s.exec(stdout + stderr)?.[1];
     assert.ok(command, stdout + stderr);
     await run(`${command} --yes`);
     assert.deepEqual(await contents(), expected);
+    await run("undo --kubernetes-namespace uninstalled --yes");
+  });
+
+  it("writes nothing if two namespaces of one name were deleted, and prints a command for each", async () => {
+    const states = [];
+    for (const uid of ["original", "replacement"]) {
+      await create("namesake", objectText("old", { uid }));
+      await client.put("/registry/configmaps/namesake/web", objectText(uid, { uid: `${uid}-web` }));
+      states.push(await contents());
+      await terminate("namesake", (step) => objectText(`${step}`, { uid, deletionTimestamp: "2027" }));
+      await client.delete(namespaceKey("namesake"));
+    }
+    const { stderr } = await run("undo --kubernetes-namespace namesake --yes", 6);
+    assert.deepEqual(await contents(), {});
+    const commands = Array.from(stderr.matchAll(/"metastore (undo [^"]+)"/g), ([, command]) => command);
+    assert.equal(commands.length, 2, stderr);
+    for (const [index, command] of commands.entries()) {
+      await run(`${command} --yes`);
+      assert.deepEqual(await contents(), states[index]);
+      await client.delete(prefix("/registry/"));
+    }
+  });
+
+  it("gives the CLI and the client the command for each of two deleted objects of one name", async () => {
+    const key = "/registry/configmaps/rivals/web";
+    const from = (await revision()) + 2;
+    const removals = [];
+    for (const uid of ["original", "replacement"]) {
+      await client.put(key, objectText(uid, { uid }));
+      await client.delete(key);
+      removals.push(await revision());
+    }
+    const { caveats } = await client.previewUndo(removals.join());
+    assert.match(
+      caveats.join(),
+      new RegExp(`"metastore undo ${from} --deleted".*"metastore undo ${from + 2} --deleted"`),
+    );
+    const line = `undo /registry/ --all --deleted --rev ${from}.. --yes`;
+    const { otherCaveats } = JSON.parse((await run(`${line} -o json`, 6)).stdout);
+    const { stderr } = await run(line, 6);
+    assert.deepEqual(await contents(), {});
+    for (const [index, uid] of ["original", "replacement"].entries()) {
+      const command = otherCaveats[0].commands[index];
+      assert.ok(stderr.includes(`: ${command}\n`), stderr);
+      await run(`${command.replace("metastore ", "")} --yes`);
+      assert.deepEqual(await contents(), { [key]: objectText(uid, { uid }) });
+      await client.delete(key);
+    }
+  });
+
+  it("prints a command for each version of an object in an unknown encoding that was updated before its removal", async () => {
+    const key = "/registry/secrets/opaque/password";
+    const values = ["\u0001first", "\u0001second"];
+    for (const value of values) await client.put(key, value);
+    await client.delete(key);
+    const original = `undo ${await revision()} --yes`;
+    await compact();
+    const { stderr } = await run(original, 6);
+    assert.deepEqual(await contents(), {});
+    const commands = Array.from(stderr.matchAll(/: metastore (rollback .+)/g), ([, command]) => command);
+    assert.equal(commands.length, 2, stderr);
+    for (const [index, command] of commands.entries()) {
+      await run(`${command} --yes`);
+      await run(original);
+      assert.deepEqual(await contents(), { [key]: values[index] });
+      await client.delete(key);
+    }
+  });
+
+  it("counts the objects that it leaves to Kubernetes", async () => {
+    const keys = ["a", "b"].map((name) => `/registry/replicasets/counted/${name}`);
+    for (const key of keys) await client.put(key, objectText("old", { ownerReferences: [{ uid: "gone" }] }));
+    const from = (await revision()) + 1;
+    for (const key of keys) await client.delete(key);
+    const { stderr } = await run(`undo ${from}.. --deleted --yes`);
+    assert.match(stderr, /Left to Kubernetes: 2 objects/);
+    assert.doesNotMatch(stderr, /counted/);
   });
 
   it("undoes an overwritten object by its ID, and fails for an excluded prefix only if the user names it", async () => {

@@ -73,6 +73,12 @@ export function toCommandError(
         ? notFound(hint)
         : missing(`${hint}; with etcd, add --changes with the directory of "${commandText("record")}"`);
     }
+    case "severalNamespaces":
+      return conflict(
+        problem.deletions
+          .map(({ id, when }) => `to restore the one deleted at ${when}, run "${commandText("undo", id)}"`)
+          .join("; "),
+      );
     case "unreadableNamespace": {
       const { namespace } = problem;
       const hint = `"${commandText("log", ["--keys"], ["--match", `/registry/namespaces/${namespace}`])}" lists its changes; take FIRST from the change at the time of "kubectl delete" and LAST from the deletion, and run "${commandText("undo", "FIRST..LAST", ["--kubernetes-namespace", namespace])}"`;

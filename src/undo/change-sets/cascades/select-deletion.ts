@@ -19,20 +19,34 @@ import {
   isTransient,
   keyOfNamespace,
   type Location,
+  loadDecoder,
   locate,
   USUAL_PREFIXES,
 } from "../../../kubernetes/index.ts";
 import type { Gap, Span } from "../../../lib/api/change-query.ts";
 import type { ByteString } from "../../../lib/text/byte-string.ts";
+import { readVersions } from "../../../plan/index.ts";
 import { checkText } from "../change-set.ts";
 import { firstChangeOf, wrongIdError } from "../entry.ts";
-import type { ChangeId } from "../id.ts";
+import { type ChangeId, entryId, type Scope } from "../id.ts";
 import { narrowed, type Selection } from "../selection.ts";
 import { followCascades, keysOfCluster } from "./cascades.ts";
-import { beginsDeletion, isDerived, isLive, objectChanges } from "./object-state.ts";
+import { isJobExpiry } from "./expired-job.ts";
+import {
+  beginsDeletion,
+  isLive,
+  isReplaceable,
+  isSameObject,
+  type ObjectChange,
+  objectChanges,
+  stateOf,
+  uidOf,
+} from "./object-state.ts";
 
 /** How long before the deletion of a namespace the deletion of one of its objects may belong to the same mistake. */
 export const EARLIER_MINUTES = 10;
+/** How long before the deletion of a namespace another one of its name may be the deletion that the user means. */
+const NAMESAKE_MS = 86_400_000;
 
 /** The change that began a cascade. */
 export type Root = Pick<Change, "key" | "revision" | "stamp">;
@@ -87,17 +101,21 @@ export async function selectListedDeletion(
 
 /**
  * Selects the latest deletion of a namespace, or else the changes of its objects in the revisions that the user has given.
- * @throws UndoError if the readable history has no start of a deletion, or the Namespace cannot be decoded.
+ * @throws UndoError if the readable history has no start of a deletion, the Namespace cannot be decoded, or its name is ambiguous.
  */
 export async function selectNamespace(
   store: HistoryStore,
   all: Selection,
   namespace: string,
-): Promise<Deletion | (Selection & { readonly kind: "period" })> {
+): Promise<Deletion | (Selection & { readonly kind: "period"; readonly namespace: string })> {
   const [prefix = USUAL_PREFIXES[0] as ByteString] = await findClusters(store, all);
   const { from, to } = all.query;
   if (all.filter.revisions !== undefined)
-    return { ...narrowed(all, { keys: keysInNamespace(prefix, namespace), from, to }), kind: "period" };
+    return {
+      ...narrowed(all, { keys: keysInNamespace(prefix, namespace), from, to }),
+      kind: "period",
+      namespace,
+    };
   const missing = new Missing();
   const { gaps, onGap } = missing;
   let isWithinDeletion = false;
@@ -109,7 +127,10 @@ export async function selectNamespace(
         { kind: "unreadableNamespace", namespace, gaps: [] },
         `cannot find where the deletion of the namespace ${namespace} began, because its Namespace object is encrypted, erased or in an unknown format`,
       );
-    if (beginsDeletion(change)) return selectCascade(store, all, change, change.revision, missing);
+    if (beginsDeletion(change)) {
+      await assertNoNamesake(store, change, all.filter.exclude);
+      return selectCascade(store, all, change, change.revision, missing);
+    }
     if (isWithinDeletion && isLive(change.after)) break;
     isWithinDeletion = !isLive(change.after);
   }
@@ -119,6 +140,31 @@ export async function selectNamespace(
   const lacking =
     gaps.length === 0 ? "" : `; the history lacks the changes ${gaps.map(gapText).join(" and ")}`;
   throw new UndoError({ kind: "noNamespaceDeletion", namespace, gaps }, problem + lacking);
+}
+
+/** After a redeployment, the latest namespace of a name can be an empty replacement. One that was restored and deleted again is no other. */
+async function assertNoNamesake(
+  store: HistoryStore,
+  latest: ObjectChange,
+  exclude: Scope["exclude"],
+): Promise<void> {
+  const { key, revision, stamp, location } = latest;
+  const before = stamp.time && (await store.revisionAt(Date.parse(stamp.time) - NAMESAKE_MS - 1));
+  const query = { keys: onlyKey(key), from: (before || 0) + 1, to: revision - 1 };
+  const deletions = new Map([[uidOf(latest.before), latest]]);
+  const onMissing = ignoringGaps("a deletion in a gap cannot be undone, so the user could not choose it");
+  for await (const change of objectChanges(store, query, onMissing))
+    if (beginsDeletion(change) && !deletions.has(uidOf(change.before)))
+      deletions.set(uidOf(change.before), change);
+  if (deletions.size === 1) return;
+  const choices = [...deletions.values()].reverse().map((root) => ({
+    id: entryId({ from: root.revision, to: root.revision }, checkOfRoot(root), { object: key, exclude }),
+    when: root.stamp.time ?? `revision ${root.revision}`,
+  }));
+  throw new UndoError(
+    { kind: "severalNamespaces", deletions: choices },
+    `${deletions.size} different namespaces with the name ${location.name} were deleted within a day; nothing was written`,
+  );
 }
 
 async function selectCascade(
@@ -160,11 +206,12 @@ export interface EarlierDeletions extends Span {
 
 /**
  * Looks for objects that were deleted shortly before their namespace. `kubectl delete -f` and `helm uninstall` can do that, and the
- * cascade of the namespace then has almost nothing left to undo.
+ * cascade of the namespace then has almost nothing left to undo. An object that is chosen too, or is back already, does not count.
  */
 export async function findEarlierDeletions(
   store: HistoryStore,
   { key, revision, stamp }: Root,
+  isChosen: (change: Change) => boolean,
 ): Promise<EarlierDeletions | undefined> {
   const { prefix, resource, name } = locate(key) as Location;
   if (resource !== "namespaces" || stamp.time === undefined) return undefined;
@@ -174,18 +221,34 @@ export async function findEarlierDeletions(
   const from = ((await store.revisionAt(sinceMs - 1)) ?? 0) + 1;
   const query = { keys: keysInNamespace(prefix, name), from, to: revision - 1, sinceMs };
   const existing = new Set<string>();
-  const starts: number[] = [];
+  const deletions: ObjectChange[] = [];
   const onMissing = ignoringGaps("a deletion in a gap cannot be undone, so the user could not act on it");
   for await (const change of objectChanges(store, query, onMissing)) {
     const { location, before, after } = change;
-    if (isLive(after) || isTransient(location.resource) || isDerived(location, before))
-      existing.add(change.key);
-    if (!existing.has(change.key) && beginsDeletion(change)) starts.push(change.revision);
+    const isRoutine =
+      isTransient(location.resource) || isReplaceable(location, before) || isJobExpiry(change);
+    if (isLive(after) || isRoutine || isChosen(change)) existing.add(change.key);
+    if (!existing.has(change.key) && beginsDeletion(change)) deletions.push(change);
   }
-  const first = starts.at(-1);
+  const left = await withoutRestored(store, deletions);
+  const first = left.at(-1)?.revision;
   if (first === undefined) return undefined;
   const ownPrefix = USUAL_PREFIXES.includes(prefix) ? undefined : prefix;
-  return { prefix: ownPrefix, namespace: name, count: starts.length, from: first, to: query.to };
+  return { prefix: ownPrefix, namespace: name, count: left.length, from: first, to: query.to };
+}
+
+async function withoutRestored(
+  store: HistoryStore,
+  deletions: readonly ObjectChange[],
+): Promise<ObjectChange[]> {
+  const decoder = await loadDecoder();
+  const versions = await readVersions(store, deletions);
+  return deletions.filter(({ before }, index) => {
+    const current = stateOf(decoder, versions[index]);
+    // An unreadable object can have come back with an earlier version, which nothing distinguishes from a new object.
+    const isBack = before && current && isLive(current) && (!uidOf(current) || isSameObject(before, current));
+    return !isBack;
+  });
 }
 
 function keysInNamespace(prefix: ByteString, namespace: string): KeySet {

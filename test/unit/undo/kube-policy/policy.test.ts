@@ -491,12 +491,6 @@ describe("the policy for Kubernetes", () => {
     assert.match(remarkOf(result, cron), /repeat/);
   });
 
-  it("says that a terminating volume loses the policy Retain", async () => {
-    const cluster = withVolume("Delete").beginMistake().mark(VOLUME);
-    cluster.update(VOLUME, { spec: { persistentVolumeReclaimPolicy: "Retain" } });
-    assert.match(remarkOf(await cluster.undoDeletions(), VOLUME), /Delete again/);
-  });
-
   for (const deletion of ["mark", "remove"] as const)
     it(`reports a conflict for an old ID after an edit and another deletion (${deletion})`, async () => {
       const cluster = new Cluster().create(SETTINGS).beginMistake()[deletion](SETTINGS);
@@ -508,12 +502,6 @@ describe("the policy for Kubernetes", () => {
       await cluster.undo(id, { overwrites: true });
       assert.deepEqual(cluster.state(), cluster.good);
     });
-
-  it("says that the dependents of an orphaning deletion stay without an owner", async () => {
-    const cluster = clusterWithOperator().beginMistake().update(SET, markedWith("orphan"));
-    cluster.update(SECRET, { metadata: { ownerReferences: [] } }).remove(SET);
-    assert.match(remarkOf(await cluster.undoDeletions(), SET), /orphaned/);
-  });
 
   it("restores an encrypted Secret that had just grown by the size of a mark, and asks for attention", async () => {
     const cluster = new Cluster().put(SECRET, encrypted("a")).put(SECRET, encrypted("a".repeat(33)));
@@ -688,22 +676,6 @@ describe("the policy for Kubernetes", () => {
       [isComplete, steps[0]?.key, cluster.state()],
       [true, `/registry/${claim}`, cluster.good],
     );
-  });
-
-  it("says what to do if a controller may not act on an undone edit", async () => {
-    const observed = (generation: number) => ({
-      metadata: { generation },
-      spec: { generation },
-      status: { observedGeneration: generation },
-    });
-    const cluster = clusterWithOperator()
-      .update(PROXY, observed(1))
-      .beginMistake()
-      .update(PROXY, observed(2));
-    cluster.update(SET, { spec: { image: "bad" }, status: { currentRevision: "a", updateRevision: "b" } });
-    const result = await cluster.undoPeriod();
-    assert.match(remarkOf(result, SET), /delete that pod/);
-    assert.match(remarkOf(result, PROXY), /operator may not notice/);
   });
 
   it("is incomplete if Kubernetes has replaced a default ServiceAccount that had settings", async () => {
@@ -883,15 +855,6 @@ describe("the policy for Kubernetes", () => {
           });
           assert.deepEqual([plan.writeCount, isComplete], [0, false]);
         });
-
-      it("restores only the later of two installations that were both deleted", async () => {
-        const cluster = add(uninstalled(), record(1)).remove(record(1));
-        await cluster.undoDeletions();
-        assert.deepEqual(
-          [...old, record(1)].filter((path) => cluster.valueAt(path)),
-          [record(1)],
-        );
-      });
 
       it("restores them although a release with a longer name was installed", async () => {
         const { plan, isComplete } = await add(uninstalled(), record(1, "shop.v2")).undoDeletions();

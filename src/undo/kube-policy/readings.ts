@@ -1,0 +1,115 @@
+/** Builds the caveats about the objects that stay out because the right result is ambiguous, with the command for each reading. */
+
+import type { Span } from "../../lib/api/change-query.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import type { ObjectChange, State } from "../change-sets/cascades/object-state.ts";
+import type { Part, Parts } from "../change-sets/choice.ts";
+import { type Command, commandFor, originWordsOf, type Word } from "../command.ts";
+import type { Life } from "./rivals.ts";
+
+/** Why the undo cannot tell which state an object should get. */
+export type Doubt =
+  | { readonly kind: "rivals"; readonly readings: readonly Life[] }
+  /** Any of these versions of an unreadable object may be the last one without the mark of its deletion. The oldest is the first. */
+  | { readonly kind: "versions"; readonly versions: readonly State[] };
+
+export interface Ambiguity {
+  readonly doubt: Doubt["kind"];
+  readonly keys: readonly ByteString[];
+  /** One for each reading, oldest first. The revision is that of the deletion or of the version. */
+  readonly readings: readonly {
+    readonly revision: number;
+    readonly time?: string | undefined;
+    readonly command: Command;
+  }[];
+}
+
+/** A change of a rival, with the position of that rival among those of its name. */
+interface RivalChange {
+  readonly change: ObjectChange;
+  readonly reading: number;
+}
+
+/** @param span - The first and the last revision of the chosen changes of objects. */
+export function ambiguitiesOf(doubts: ReadonlyMap<ByteString, Doubt>, parts: Parts, span: Span): Ambiguity[] {
+  const ambiguities: Ambiguity[] = [];
+  const rivalries = new Map<ByteString, readonly Life[]>();
+  for (const [key, doubt] of doubts) {
+    if (doubt.kind === "rivals") rivalries.set(key, doubt.readings);
+    else ambiguities.push(ambiguityOfVersions(key, doubt.versions));
+  }
+  return rivalries.size === 0 ? ambiguities : [ambiguityOfRivals(rivalries, parts, span), ...ambiguities];
+}
+
+/** A rollback takes the version of its revision without guessing, and obeys the other rules for objects. */
+function ambiguityOfVersions(key: ByteString, versions: readonly State[]): Ambiguity {
+  const readings = versions.map(({ modRevision: revision }) => ({
+    revision,
+    command: ["rollback", { key }, ["--rev", `${revision}`]] satisfies Command,
+  }));
+  return { doubt: "versions", keys: [key], readings };
+}
+
+/** One command restores the first object of every name, the next one the second, and so on, because a deployment has many objects. */
+function ambiguityOfRivals(
+  rivalries: ReadonlyMap<ByteString, readonly Life[]>,
+  parts: Parts,
+  span: Span,
+): Ambiguity {
+  const changes = [...new Set(rivalries.values())]
+    .flatMap((lives) => lives.flatMap((life, reading) => life.map((change) => ({ change, reading }))))
+    .sort((left, right) => left.change.revision - right.change.revision);
+  const selections = idsByReading(changes, parts) ?? rangesByReading(changes, span);
+  const readings = [...Map.groupBy(changes, ({ reading }) => reading)].map(([reading, [first]]) => {
+    const { revision, stamp } = (first as RivalChange).change;
+    return { revision, time: stamp.time, command: commandOf(selections.get(reading) ?? [], parts[0]) };
+  });
+  return { doubt: "rivals", keys: [...rivalries.keys()], readings };
+}
+
+/** Returns the user's IDs without those of the other readings, or undefined if the IDs do not separate the readings. */
+function idsByReading(changes: readonly RivalChange[], parts: Parts): Map<number, string[]> | undefined {
+  const readingsIn = (part: Part) =>
+    new Set(
+      changes
+        .filter(({ change }) => part.includes({ ...change, after: undefined }))
+        .map(({ reading }) => reading),
+    );
+  const ids = parts.flatMap((part) => (part.idText ? { text: part.idText, readings: readingsIn(part) } : []));
+  const all = [...new Set(changes.map(({ reading }) => reading))];
+  const areSeparate =
+    ids.every(({ readings }) => readings.size <= 1) &&
+    all.every((reading) => ids.some(({ readings }) => readings.has(reading)));
+  if (!areSeparate) return undefined;
+  const idsOf = (reading: number) =>
+    ids.filter(({ readings }) => readings.size === 0 || readings.has(reading)).map(({ text }) => text);
+  return new Map(all.map((reading) => [reading, idsOf(reading)]));
+}
+
+/**
+ * Divides the chosen revisions among the readings. A range starts where its first rival was created. It therefore has the dependents that
+ * were deleted before or after its rivals. Whatever else it has needs no write once the rest of the plan is restored.
+ */
+function rangesByReading(changes: readonly RivalChange[], span: Span): Map<number, string[]> {
+  const starts: { readonly reading: number; readonly from: number }[] = [];
+  let previous = 0;
+  for (const { change, reading } of changes.filter(({ change }) => change.revision >= span.from)) {
+    const from = previous === 0 ? span.from : Math.max(previous + 1, change.before?.createRevision ?? 0);
+    if (starts.at(-1)?.reading !== reading) starts.push({ reading, from });
+    previous = change.revision;
+  }
+  const ranges = new Map<number, string[]>();
+  for (const [index, { reading, from }] of starts.entries()) {
+    const next = starts[index + 1]?.from ?? Math.max(span.to, previous) + 1;
+    ranges.set(reading, [...(ranges.get(reading) ?? []), `${from}..${Math.max(from, next - 1)}`]);
+  }
+  return ranges;
+}
+
+function commandOf(ids: readonly string[], part: Part): Command {
+  const namespace = part.kind === "period" ? part.namespace : undefined;
+  // --kubernetes-namespace takes only one range.
+  const patterns = namespace === undefined ? [] : [`*/${namespace}/*`, `*/namespaces/${namespace}`];
+  const words = [...patterns.map((pattern): Word => ["--match", pattern]), ...originWordsOf(part.filter)];
+  return commandFor({ ...part.filter, isDeletionsOnly: true }, "undo", ids.join(), ...words);
+}
