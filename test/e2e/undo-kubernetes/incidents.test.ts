@@ -8,11 +8,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { prefix } from "../../../src/client/index.ts";
 import type { Program } from "../../support/harness/program.ts";
 import { assertDecoderMatchesKubectl } from "../../support/kubernetes-decoder.ts";
+import { permissiveDefinition } from "../deploy/chart.ts";
 import { ArgoCd } from "../deploy/kubernetes/argo-cd.ts";
-import { eventually, kubectl } from "../deploy/kubernetes/kubectl.ts";
+import { apply, eventually, kubectl } from "../deploy/kubernetes/kubectl.ts";
 import { control } from "../deploy/kubernetes/local-cluster.ts";
 import { run } from "../deploy/tools.ts";
-import { connectToStore, isOnEtcd } from "./cluster.ts";
+import { connectToStore, enterPath, isOnEtcd } from "./cluster.ts";
 import {
   CHART_FOLDER,
   type Contents,
@@ -23,7 +24,16 @@ import {
   untilGarbageIsCollected,
   volumeFiles,
 } from "./namespace.ts";
-import { attempt, commandOf, runBlock, start, suggestions, undo, undoOnTerminal } from "./runbook.ts";
+import {
+  attempt,
+  commandOf,
+  commandsIn,
+  runBlock,
+  start,
+  suggestions,
+  undo,
+  undoOnTerminal,
+} from "./runbook.ts";
 
 /** Time for which restored objects must stay, and within which the controllers must recover from a killed undo. */
 const TWO_MINUTES_MS = 120_000;
@@ -195,6 +205,21 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     await shop.kubectl("delete pod db-0");
     await assertRestored(shop, expected);
     await checkNowAndLater(async () => assertContents(await contentsOf("pv", shop.volume), volume));
+  });
+
+  it("keeps the first aid that a terminating volume has got", async () => {
+    const shop = await new Namespace("retain").deploy("Delete");
+    const expected = await shop.contents();
+    await runBlock("retain-volumes", { shop: shop.name });
+    const retained = await contentsOf("pv", shop.volume);
+    await kubectl("patch", "pv", shop.volume, '--patch={"spec":{"persistentVolumeReclaimPolicy":"Delete"}}');
+    const command = await periodCommand();
+    await shop.kubectl(`delete pvc/data pv/${shop.volume} --wait=false`);
+    await runBlock("retain-volumes", { shop: shop.name });
+
+    await undoAmidUpdates(command);
+    await assertRestored(shop, expected);
+    await checkNowAndLater(async () => assertContents(await contentsOf("pv", shop.volume), retained));
   });
 
   it("restores an uninstalled Helm release, which can then be upgraded [core]", async () => {
@@ -557,6 +582,37 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
       await chains.untilChainsRun();
     });
 
+    it("keeps out a resource whose version the new CRD lacks, so that its kind can still be listed", async () => {
+      const shop = await new Namespace("version").create();
+      const define = async (version: string, name: string) => {
+        const apiVersion = `${shop.name}.example.com/${version}`;
+        await apply([permissiveDefinition(apiVersion, "Database")]);
+        const path = control.writeFile(`${shop.name}.json`, {
+          apiVersion,
+          kind: "Database",
+          metadata: { name },
+        });
+        const url = `/apis/${apiVersion}/namespaces/${shop.name}/databases`;
+        await eventually(() => kubectl("create", `--raw=${url}`, `--filename=${path}`));
+      };
+      await define("v1alpha1", "old");
+      await kubectl("delete", "crd", shop.definition);
+      const command = await deletionCommand(shop.definition);
+      await define("v1", "new");
+
+      const output = await undoAmidUpdates(command, EXIT_CONFLICT);
+      assert.match(output.replaceAll("\n", " "), /no longer has the version v1alpha1/);
+      await checkNowAndLater(async () => {
+        const { items } = JSON.parse(
+          await kubectl("get", `--raw=/apis/${shop.name}.example.com/v1/databases`),
+        );
+        assert.deepEqual(
+          items.map(({ metadata }) => metadata.name),
+          ["new"],
+        );
+      });
+    });
+
     it("keeps a binding, an account and a token that were created again", async () => {
       const ci = await new Namespace("access").create();
       const grant = async () => {
@@ -593,6 +649,85 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
       await assertKeepsNewObjects(shop, command);
     });
   });
+
+  describe("after a second deletion", () => {
+    /** Each mistake removes the claim. A result is the command that undoes it, if that is not the one for a period. */
+    const mistakes: Record<string, (shop: Namespace) => Promise<string | undefined>> = {
+      "helm uninstall": async (shop) => void (await shop.helm("uninstall", "shop")),
+      "a namespace": async (shop) => {
+        await kubectl("delete", "namespace", shop.name);
+        return namespaceCommand(shop);
+      },
+    };
+    for (const [mistake, make] of Object.entries(mistakes))
+      it(`restores neither installation, and prints the command for the original, for ${mistake}`, async () => {
+        const shop = new Namespace("second");
+        const install = () => shop.helm("install", "shop", CHART_FOLDER);
+        await shop.deploy("Retain", install);
+        await shop.helm("upgrade", "shop", CHART_FOLDER);
+        const [expected, original] = [await shop.contents(), shop.volume];
+        const period = await periodCommand();
+        await make(shop);
+        await shop.untilCount("all,pvc", 0);
+        await shop.deploy("Delete", install);
+        const command = (await make(shop)) ?? period;
+        await eventually(() => assert.rejects(kubectl("get", "pv", shop.volume), /NotFound/));
+        volumeFiles.delete(shop.volume);
+        await shop.untilCount("all,pvc", 0);
+
+        const output = await undoAmidUpdates(command, EXIT_CONFLICT);
+        assert.doesNotMatch(output, /backup/);
+        await shop.untilCount("all,pvc,secrets", 0);
+        const commands = [...new Set(commandsIn(output))];
+        assert.equal(commands.length, 2, output);
+        await undoAmidUpdates(`${commands[0]} ${PAUSE}`);
+        shop.responses.set("db", original);
+        await assertRestored(shop, expected);
+      });
+  });
+
+  // etcd cannot erase the past values of one key.
+  if (!isOnEtcd())
+    describe("after an erasure [core]", () => {
+      const erase = ({ name }: Namespace, secret: string) =>
+        run(
+          enterPath,
+          "metastore",
+          "compact",
+          "now",
+          "--forget",
+          "--yes",
+          `--match=/registry/secrets/${name}/${secret}`,
+        );
+
+      it("restores the rest of a namespace, and names its erased Secret", async () => {
+        const shop = await new Namespace("forget").deploy("Retain");
+        const expected = await shop.contents();
+        await shop.kubectl("create secret generic leaked --from-literal=token=leaked");
+        await kubectl("delete", "namespace", shop.name);
+        await erase(shop, "leaked");
+
+        const output = await undoAmidUpdates(namespaceCommand(shop), EXIT_CONFLICT);
+        assert.match(output, new RegExp(`${shop.name}/leaked`));
+        await assertRestored(shop, expected);
+      });
+
+      it("restores no record of a Helm release whose newest one is erased", async () => {
+        const shop = new Namespace("record");
+        await shop.deploy("Retain", () => shop.helm("install", "shop", CHART_FOLDER));
+        await shop.helm("upgrade", "shop", CHART_FOLDER);
+        const contents = Object.entries(await shop.contents());
+        await kubectl("delete", "namespace", shop.name);
+        const command = await deletionCommand(`namespace ${shop.name}`);
+        await erase(shop, "sh.helm.release.v1.shop.v2");
+
+        await undoAmidUpdates(command, EXIT_CONFLICT);
+        await assertRestored(
+          shop,
+          Object.fromEntries(contents.filter(([name]) => !name.includes("sh.helm."))),
+        );
+      });
+    });
 
   describe("for a cascade of custom resources, StatefulSets and Secrets", () => {
     const chains = new Namespace("cascade");

@@ -14,6 +14,8 @@ import { enterPath } from "./cluster.ts";
 /** Matches a command in quotes, or one that takes up the rest of its line. */
 const COMMAND = /(?<=")(?:metastore|kubectl|helm) [^"\n]+|(?<=^\s*|: +)(?:metastore|kubectl|helm) .+/gm;
 
+export const commandsIn = (output: string): string[] => output.match(COMMAND) ?? [];
+
 /** The commands that any output has suggested, and those that take back an undo. */
 export const suggestions = new Set<string>();
 
@@ -37,7 +39,7 @@ export const runBlock = (name: string, examples: Readonly<Record<string, string>
 
 function note(command: string, output: string, status: number | string | undefined): void {
   appendFileSync(join(stateFolder, "commands.log"), `$ ${command}\n${output}[${status}]\n\n`);
-  for (const [suggestion] of output.matchAll(COMMAND)) suggestions.add(suggestion);
+  for (const suggestion of commandsIn(output)) suggestions.add(suggestion);
   const revision = /^Restored .* at revision (\d+)/m.exec(output)?.[1];
   if (revision !== undefined) suggestions.add(`metastore undo ${revision}`);
 }
