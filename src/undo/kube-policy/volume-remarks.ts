@@ -65,7 +65,10 @@ function writtenRemarkFor(decision: Decision, outlook: Outlook): string | undefi
     : `its volume ${name} is deleted, and still has its data unless its reclaim policy was Delete; undo that deletion too`;
 }
 
-function skippedRemarkFor({ wanted, current }: Decision, volume: State | undefined): string | undefined {
+function skippedRemarkFor(
+  { wanted, current, doubt }: Decision,
+  volume: State | undefined,
+): string | undefined {
   const name = textAt(wanted, "spec.volumeName");
   const holder = textAt(volume, "spec.claimRef.uid");
   const isHeld = isLive(current) && !isOwnedByPod(current) && holder === uidOf(current);
@@ -79,7 +82,9 @@ function skippedRemarkFor({ wanted, current }: Decision, volume: State | undefin
   // The status of a volume that the plan restores is out of date.
   const phase = holder === "" ? "Available" : holder === uidOf(current) ? "Bound" : "Released";
   const policy = textAt(volume, "spec.persistentVolumeReclaimPolicy");
-  return `its old volume ${name} is ${isLive(volume) ? phase : "Terminating"} with the reclaim policy ${policy}; to use its data, bind it to a claim again`;
+  const state = `its old volume ${name} is ${isLive(volume) ? phase : "Terminating"} with the reclaim policy ${policy}`;
+  // The command of a reading restores the claim, which then gets its volume back by itself.
+  return doubt === undefined ? `${state}; to use its data, bind it to a claim again` : state;
 }
 
 /** A set that stays scaled down gives the claims of its last replicas to their pods, even those that the undo has taken back. */
