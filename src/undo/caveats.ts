@@ -12,7 +12,7 @@ import type { BusyRun } from "./change-sets/busy-runs.ts";
 import { EARLIER_MINUTES, type EarlierDeletions } from "./change-sets/cascades/select-deletion.ts";
 import { type ChangeSet, PAUSE_MS_MAX } from "./change-sets/change-set.ts";
 import { hullOf } from "./change-sets/undone.ts";
-import { type Command, commandFor, type Word } from "./command.ts";
+import { type Command, commandFor, originWordsOf, type Word } from "./command.ts";
 import type { Ambiguity } from "./kube-policy/readings.ts";
 
 /** Maximum number of sets, keys or other notes that a caveat names. */
@@ -323,23 +323,24 @@ function earlierDeletionsText(deletions: EarlierDeletions): CaveatText {
   };
 }
 
-function ambiguityText({ doubt, keys, readings }: Ambiguity): CaveatText {
+function ambiguityText({ doubt, keys, readings, filter }: Ambiguity): CaveatText {
   const ageOf = (index: number) =>
     index === 0 ? "oldest" : index === readings.length - 1 ? "newest" : "next";
   if (doubt === "versions")
     return {
       sentence: "Choose a version of an unreadable object, and then repeat this undo for its dependents.",
       keys,
-      advice: readings.map(({ revision, command }) => ({
+      // A rollback takes the version of its revision without guessing, and obeys the other rules for objects.
+      advice: readings.map(({ revision }) => ({
         text: `To restore the version of revision ${revision}`,
-        command,
+        command: commandFor({}, "rollback", ...keys.map((key) => ({ key })), ["--rev", `${revision}`]),
       })),
     };
   return {
     ...keysText(keys, (count) => `Choose which of the deleted objects to restore for ${count}.`),
-    advice: readings.map(({ revision, time, command }, index) => ({
+    advice: readings.map(({ revision, time, ids = "" }, index) => ({
       text: `To restore the ${ageOf(index)}, deleted at ${time ? secondText(Date.parse(time)) : `revision ${revision}`}`,
-      command,
+      command: commandFor(filter, "undo", ids, ...originWordsOf(filter)),
     })),
   };
 }

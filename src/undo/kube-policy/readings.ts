@@ -1,10 +1,10 @@
-/** Builds the caveats about the objects that stay out because the right result is ambiguous, with the command for each reading. */
+/** Describes the objects that stay out because the right result is ambiguous, and what selects each reading. */
 
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import type { ObjectChange, State } from "../change-sets/cascades/object-state.ts";
 import type { Part, Parts } from "../change-sets/choice.ts";
-import { type Command, commandFor, originWordsOf, type Word } from "../command.ts";
+import type { Filter } from "../change-sets/selection.ts";
 import type { Life } from "./rivals.ts";
 
 /** Why the undo cannot tell which state an object should get. */
@@ -20,8 +20,10 @@ export interface Ambiguity {
   readonly readings: readonly {
     readonly revision: number;
     readonly time?: string | undefined;
-    readonly command: Command;
+    /** The IDs that select the deletions of a reading, together with `filter`. A version has none. */
+    readonly ids?: string | undefined;
   }[];
+  readonly filter: Filter;
 }
 
 /** A change of a rival, with the position of that rival among those of its name. */
@@ -41,13 +43,9 @@ export function ambiguitiesOf(doubts: ReadonlyMap<ByteString, Doubt>, parts: Par
   return rivalries.size === 0 ? ambiguities : [ambiguityOfRivals(rivalries, parts, span), ...ambiguities];
 }
 
-/** A rollback takes the version of its revision without guessing, and obeys the other rules for objects. */
 function ambiguityOfVersions(key: ByteString, versions: readonly State[]): Ambiguity {
-  const readings = versions.map(({ modRevision: revision }) => ({
-    revision,
-    command: ["rollback", { key }, ["--rev", `${revision}`]] satisfies Command,
-  }));
-  return { doubt: "versions", keys: [key], readings };
+  const readings = versions.map(({ modRevision }) => ({ revision: modRevision }));
+  return { doubt: "versions", keys: [key], readings, filter: {} };
 }
 
 /** One command restores the first object of every name, the next one the second, and so on, because a deployment has many objects. */
@@ -62,9 +60,9 @@ function ambiguityOfRivals(
   const selections = idsByReading(changes, parts) ?? rangesByReading(changes, span);
   const readings = [...Map.groupBy(changes, ({ reading }) => reading)].map(([reading, [first]]) => {
     const { revision, stamp } = (first as RivalChange).change;
-    return { revision, time: stamp.time, command: commandOf(selections.get(reading) ?? [], parts[0]) };
+    return { revision, time: stamp.time, ids: selections.get(reading)?.join() };
   });
-  return { doubt: "rivals", keys: [...rivalries.keys()], readings };
+  return { doubt: "rivals", keys: [...rivalries.keys()], readings, filter: filterOf(parts[0]) };
 }
 
 /** Returns the user's IDs without those of the other readings, or undefined if the IDs do not separate the readings. */
@@ -106,10 +104,9 @@ function rangesByReading(changes: readonly RivalChange[], span: Span): Map<numbe
   return ranges;
 }
 
-function commandOf(ids: readonly string[], part: Part): Command {
-  const namespace = part.kind === "period" ? part.namespace : undefined;
+function filterOf(part: Part): Filter {
+  const filter = { ...part.filter, isDeletionsOnly: true };
+  if (part.kind !== "period" || part.namespace === undefined) return filter;
   // --kubernetes-namespace takes only one range.
-  const patterns = namespace === undefined ? [] : [`*/${namespace}/*`, `*/namespaces/${namespace}`];
-  const words = [...patterns.map((pattern): Word => ["--match", pattern]), ...originWordsOf(part.filter)];
-  return commandFor({ ...part.filter, isDeletionsOnly: true }, "undo", ids.join(), ...words);
+  return { ...filter, match: [`*/${part.namespace}/*`, `*/namespaces/${part.namespace}`] as ByteString[] };
 }

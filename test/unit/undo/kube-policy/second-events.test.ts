@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { UndoError } from "../../../../src/history/index.ts";
-import { ofKind, parseIds } from "../../../../src/undo/index.ts";
+import { caveatText, ofKind, parseIds } from "../../../../src/undo/index.ts";
 import { bytes } from "../fixture.ts";
 import {
   Cluster,
@@ -27,7 +27,10 @@ type Result = Awaited<ReturnType<Cluster["undo"]>>;
 
 const remarkOf = ({ steps }: Result, path: string) =>
   steps.find(({ key }) => key.endsWith(path))?.remark ?? "";
-const readingsOf = ({ caveats }: Result) => ofKind(caveats, "ambiguous").flatMap(({ readings }) => readings);
+const readingsOf = ({ caveats }: Result) =>
+  ofKind(caveats, "ambiguous").flatMap((caveat) =>
+    caveat.readings.map((reading, index) => ({ ...reading, ...caveatText(caveat).advice![index] })),
+  );
 
 /** Runs the printed command of a reading. */
 function follow(cluster: Cluster, result: Result, index: number): Promise<Result> {
