@@ -32,7 +32,7 @@ export interface ImportOptions {
   readonly acceptsPartial?: boolean;
   /** If true, an input that is empty on purpose, such as `{}`, is accepted. */
   readonly acceptsEmpty?: boolean;
-  /** If true, no key is a conflict, whoever has changed it. */
+  /** If true, no key is a conflict. */
   readonly overridesConflicts?: boolean;
   /** If true, the input is a directory, and a key is a conflict if something other than such an import has last written it. */
   readonly isDirectory?: boolean;
