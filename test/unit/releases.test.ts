@@ -32,6 +32,7 @@ import {
   sha256,
   unpackRelease,
 } from "../support/fixtures/release/fixtures.ts";
+import { describeSets, printedIdsOf, releasesWithIds } from "../support/fixtures/release-ids/printed-ids.ts";
 import { skipIf } from "../support/harness/skip.ts";
 import { ServerFixture } from "./server/server-fixture.ts";
 
@@ -135,6 +136,19 @@ for (const release of releases)
           await assertContents(client, contents, stateParts);
         });
     }
+
+    if (releasesWithIds.includes(release))
+      for (const [name, entries] of Object.entries(printedIdsOf(release)))
+        it(`has the same changes for each ID that the release has listed for "${name}"`, async () => {
+          unpack(name);
+          await serve(name);
+          assert.notDeepEqual(entries, {});
+          for (const [id, entry] of Object.entries(entries)) {
+            const { exitCode, stdout, stderr } = await run(["log", id, ...connection], { isJson: true });
+            assert.equal(exitCode, 0, stderr);
+            assert.equal(describeSets(JSON.parse(stdout).sets), entry, id);
+          }
+        });
 
     const memory = expected.members["memory"]!;
 

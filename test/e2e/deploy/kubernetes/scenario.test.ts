@@ -341,7 +341,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     await workload.client.put(key, "value");
     await kubectl("exec", "metastore-0", "--", "metastore", "del", key);
     const log = await kubectl("exec", "metastore-0", "--", "metastore", "log", key, "--by=admin");
-    await follow("undo", { ID: /^\s*(\d\S*)/m.exec(log)![1]! });
+    await follow("undo", { ID: /^\s*((?:op)?\d\S*)/m.exec(log)![1]! });
     assert.ok((await keysOf("metastore-0")).has(key));
   });
 
