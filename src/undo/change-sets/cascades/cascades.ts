@@ -127,7 +127,11 @@ export function cascadeEventOf({
   };
 }
 
-function ownerNameOf({ apiVersion = "", kind = "", name = "" }: ReturnType<typeof ownersOf>[number]): OwnerName {
+function ownerNameOf({
+  apiVersion = "",
+  kind = "",
+  name = "",
+}: ReturnType<typeof ownersOf>[number]): OwnerName {
   const group = apiVersion.slice(0, Math.max(apiVersion.indexOf("/"), 0));
   const copy = (text: string): string => structuredClone(text.slice(0, OWNER_NAME_LENGTH_MAX));
   return { group: copy(group), kind: copy(kind), name: copy(name) };
