@@ -21,7 +21,7 @@ const chunks = {
 
 const lineCountOf = (text) => text.split("\n").length - 1;
 
-/** Writes `chunks`, which come from Rolldown, to the file `path`, and their source maps to one map beside it. */
+/** Writes `chunks`, which come from Rolldown, to the file `path`, and their source maps to `path`.map. */
 export function joinChunks(chunks, path) {
   const parts = [];
   /** For each chunk, its offset after the index, its length in bytes, and the number of lines before it. */

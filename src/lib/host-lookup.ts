@@ -4,7 +4,6 @@
  * outlast its `--timeout` by ten seconds or more. `getent` asks the same resolver from a child process.
  */
 
-import { execFile } from "node:child_process";
 import { promises as dns, type LookupAddress } from "node:dns";
 import { isIP, type LookupFunction } from "node:net";
 
@@ -24,7 +23,8 @@ export async function lookUpHost(name: string): Promise<LookupAddress[]> {
   return dns.lookup(name, { all: true });
 }
 
-function askGetent(name: string): Promise<LookupAddress[]> {
+async function askGetent(name: string): Promise<LookupAddress[]> {
+  const { execFile } = await import("node:child_process");
   return new Promise((resolve) => {
     execFile("getent", ["ahosts", "--", name], (_error, stdout) => {
       // Each address starts one line for each type of socket.

@@ -123,6 +123,8 @@ const bans: readonly Ban[] = [
     title: "exits the process only in bin/",
     pattern: /\bprocess\.(exit|abort)\(/,
     appliesTo: everywhere,
+    // The watchdog is a program of its own.
+    except: ["src/cli/scripting/watchdog-process.ts"],
     matches: ["process.exit(1)", "process.abort()"],
     nonMatches: ["process.exitCode = 1", "process.on('exit', f)"],
   },

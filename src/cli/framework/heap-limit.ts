@@ -5,7 +5,6 @@
  */
 
 import { readFileSync, statSync } from "node:fs";
-import { setFlagsFromString } from "node:v8";
 import { ADDED_FLAGS_VARIABLE } from "../../lib/node-options.ts";
 import { decodeText } from "../../lib/text/decode-text.ts";
 import type { PackageConfig } from "./dispatch/package-config.ts";
@@ -121,6 +120,7 @@ function toMib(bytes: number): number {
 /** Runs a command line in a worker thread, forwards the signals that it handles, and resolves with its exit code. */
 export async function runInWorker(argv: readonly string[], need: LargerHeapNeeded): Promise<number> {
   const { Worker } = await import("node:worker_threads");
+  const { setFlagsFromString } = await import("node:v8");
   const { heapBytes, v8Flags = [] } = need.settings;
   for (const flag of v8Flags) setFlagsFromString(flag);
   const worker = new Worker(need.workerPath, {

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Config, Interfaces } from "@oclif/core";
 import type { BatchFlags } from "../running-batch.ts";
+import type { CommandLoaders } from "./full-config.ts";
 
 /**
  * Tells the CLI where its npm package is installed. `pjson`, if given, is used instead of the package.json in
@@ -21,9 +22,6 @@ export interface PackageOptions {
   /** In that worker thread, the flags of the batch if the command is one of its lines. */
   readonly batchFlags?: BatchFlags | undefined;
 }
-
-/** Maps a command name to a function that imports the module whose default export is the command's class. */
-export type CommandLoaders = Readonly<Record<string, () => Promise<{ readonly default: object }>>>;
 
 /**
  * A minimal configuration for the oclif CLI framework, which is enough to run a command. It has only the members
