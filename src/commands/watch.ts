@@ -13,6 +13,7 @@ import {
   keyArgument,
   keyText,
   noticePrefix,
+  parseDuration,
   pointFlags,
   quorumHint,
   targetFlags,
@@ -21,11 +22,11 @@ import {
 } from "../cli/framework/index.ts";
 import { explainCompacted, revisionSince } from "../cli/framework/input/points.ts";
 import { toLine } from "../cli/framework/output/escape.ts";
-import { type JsonRecord, toEventRecord } from "../cli/framework/output/json-records.ts";
+import { type JsonRecord, toEventRecord, toPutRecord } from "../cli/framework/output/json-records.ts";
 import type { Output } from "../cli/framework/output/output.ts";
 import { byText } from "../cli/framework/output/stamp-text.ts";
 import { rangeOfKey, StampReader } from "../cli/past/index.ts";
-import { ChangeRunner, parseDebounce, splitCommand } from "../cli/scripting/index.ts";
+import { ChangeRunner, splitCommand } from "../cli/scripting/index.ts";
 import type {
   KeyRange,
   KeyTarget,
@@ -50,7 +51,9 @@ export default class Watch extends ConnectedCommand {
   static override description =
     `Prints each change as a TYPE<TAB>KEY<TAB>VALUE line, or as a JSON record with -o json or -o jsonl. The output on a terminal and the JSON records also have the author and the note, unless the cluster is unavailable when they are looked up. After a lost connection, the watch resumes without missing or repeating a change. Exits with code 0 when the reader of a pipe exits, and with code 8 if the history that it needs has been compacted.
 
-COMMAND is run directly, not by a shell, after each change has been printed. Runs never overlap. The command receives the value on stdin, and the change in METASTORE_WATCH_EVENT_TYPE (PUT or DELETE), METASTORE_WATCH_KEY, METASTORE_WATCH_VALUE and METASTORE_WATCH_REVISION. The same variables exist with the prefix ETCD_WATCH_, with strings in quotes as in etcdctl. A variable is unset if it would exceed 128 KiB or, without quotes, would contain a NUL byte or invalid UTF-8.
+COMMAND is run directly, not by a shell, after each change has been printed without its value. Runs never overlap. The command receives the value on stdin, and the change in METASTORE_WATCH_EVENT_TYPE (PUT or DELETE), METASTORE_WATCH_KEY, METASTORE_WATCH_VALUE and METASTORE_WATCH_REVISION. The same variables exist with the prefix ETCD_WATCH_, with strings in quotes as in etcdctl. A variable is unset if it would exceed 128 KiB or, without quotes, would contain a NUL byte or invalid UTF-8.
+
+With --debounce and --initial, COMMAND also runs if there are no keys. The event type is then SYNC, and there is no key or value.
 
 A failed run is reported, and the watch continues. With --once or --until-rev, the exit code is that of the last failed run.
 
@@ -72,7 +75,7 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     ...targetFlags,
     ...pointFlags("Start with the changes"),
     prev: Flags.boolean({
-      description: "Also print the previous value with each change.",
+      description: "Also print the previous value with each change, unless there is a COMMAND.",
       aliases: ["prev-kv"],
     }),
     initial: Flags.boolean({
@@ -92,7 +95,8 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
       description: "Also print status records for the watch: sync, progress and reconnect.",
     }),
     debounce: Flags.string({
-      description: "Run COMMAND only for the last change, once no change has arrived for this long.",
+      description:
+        "Run COMMAND only for the last change, once no change has arrived for this long. A change waits at most five times as long, or 1s if that is more.",
       helpValue: "<duration>",
     }),
   };
@@ -105,7 +109,7 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     const { args, flags } = parsed;
     const use = { name: "watch", key: args.key, parsed } as const;
     const out = this.outputFor(flags);
-    const debounceMs = parseDebounce(flags.debounce);
+    const debounceMs = flags.debounce === undefined ? undefined : parseDuration(flags.debounce);
     if (command !== undefined) {
       this.#runner = new ChangeRunner(command, await childEnvironment(flags, process.env), debounceMs, out);
       await this.#runner.finishAfter(this.#watch(args, flags, out, use));
@@ -127,16 +131,14 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     await this.exitWhenPipeCloses();
     const target = toTarget(connected.library, args.key, args.rangeEnd, flags);
     this.pastRange = Buffer.isBuffer(target) ? rangeOfKey(target) : (target as KeyRange);
-    const printer = new WatchPrinter(out, connected, flags.control, async (change) =>
-      this.#runner?.add(change),
-    );
+    const printer = new WatchPrinter(out, connected, flags.control, this.#runner);
     const startRevision = flags.initial
-      ? await printInitial(connected, target, printer, only)
+      ? await printInitial(connected, target, printer, only, this.#runner)
       : await firstRevisionOf(connected, target, flags);
     const untilRevision = flags["until-rev"];
     if (isBeyond(startRevision, untilRevision)) return;
     const watcher = connected.client.watch(target, {
-      previous: flags.prev,
+      previous: flags.prev && this.#runner === undefined,
       // `accepted` and `reportConnection` report the failures.
       onRetry: () => undefined,
       ...(startRevision === undefined ? {} : { startRevision }),
@@ -188,12 +190,14 @@ async function printInitial(
   target: KeyTarget,
   printer: WatchPrinter,
   only: WatchOptions["only"],
+  runner: ChangeRunner | undefined,
 ): Promise<number> {
   const { kvs, header } = await client.kv.range(target, { sort: { by: "mod", order: "ascend" } });
   if (only !== "delete")
     await printer.events(
       kvs.map((kv) => ({ type: "put", key: kv.keyString(), kv, previous: undefined, revision: kv.revision })),
     );
+  if (only === "delete" || kvs.length === 0) await runner?.addEmptyRange(header.revision);
   await printer.control({ type: "sync", revision: header.revision });
   return header.revision + 1;
 }
@@ -278,23 +282,21 @@ async function printUntil(
   }
 }
 
-type ChangeListener = (change: Pick<WatchEvent, "type" | "kv">) => Promise<void>;
-
 /** Prints the events of a watch as JSON lines or as tab-separated lines, such as PUT<TAB>KEY<TAB>VALUE. */
 class WatchPrinter {
   readonly #out: Output;
   readonly #connected: Connected;
   readonly #stamps: StampReader;
   readonly #hasControl: boolean;
-  readonly #onPrinted: ChangeListener | undefined;
+  readonly #runner: ChangeRunner | undefined;
 
   /**
    * Creates a printer for the events of a watch.
-   * @param onPrinted - Called after each change is printed. Printing resumes when the returned promise
-   *   resolves.
+   * @param runner - Receives each change after it is printed. The output then has no values, because it is often the
+   *   log of a service.
    */
-  constructor(out: Output, connected: Connected, hasControl: boolean, onPrinted?: ChangeListener) {
-    this.#onPrinted = onPrinted;
+  constructor(out: Output, connected: Connected, hasControl: boolean, runner: ChangeRunner | undefined) {
+    this.#runner = runner;
     this.#out = out;
     this.#connected = connected;
     this.#stamps = new StampReader(connected.client);
@@ -306,10 +308,9 @@ class WatchPrinter {
     const stamps = await this.#stampsOf(events);
     for (const [index, event] of events.entries()) {
       const stamp = stamps[index] ?? {};
-      if (this.#out.isJson)
-        await this.#out.record({ ...toEventRecord(event, { revealsSecrets: true }), ...stamp });
+      if (this.#out.isJson) await this.#out.record({ ...this.#eventRecord(event), ...stamp });
       else await this.#eventLine(event, byText(stamp));
-      await this.#onPrinted?.(event);
+      await this.#runner?.add(event);
     }
   }
 
@@ -322,8 +323,14 @@ class WatchPrinter {
     });
   }
 
+  #eventRecord(event: WatchEvent): JsonRecord {
+    if (this.#runner === undefined) return toEventRecord(event, { revealsSecrets: true });
+    return event.type === "put" ? toPutRecord(event.kv, { isKeysOnly: true }) : toEventRecord(event);
+  }
+
   async #eventLine(event: WatchEvent, by: string): Promise<void> {
-    const value = event.type === "put" ? `\t${toLine(event.kv.value)}` : "";
+    const hasValue = event.type === "put" && this.#runner === undefined;
+    const value = hasValue ? `\t${toLine(event.kv.value)}` : "";
     const previous = event.previous === undefined ? "" : `\tprev ${toLine(event.previous.value)}`;
     const author = by && `\t${by}`;
     await this.#out.line(`${event.type.toUpperCase()}\t${keyText(event.kv.key)}${value}${previous}${author}`);

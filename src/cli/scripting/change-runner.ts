@@ -3,28 +3,26 @@
 import { isUtf8 } from "node:buffer";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { WatchEvent } from "../../client/index.ts";
-import { TIMER_MS_MAX } from "../../lib/clock.ts";
-import { parseDuration } from "../../lib/settings.ts";
 import { CommandError, ExitWith } from "../framework/errors/exit-codes.ts";
+import { variableBytesMax } from "../framework/key-variables.ts";
 import { exitWithSignal } from "../framework/main.ts";
 import type { Output } from "../framework/output/output.ts";
 import { outputWritten } from "../framework/streams/standard-streams.ts";
+import { Debounce } from "./debounce.ts";
 import { type CommandExit, describeExit, forwardedSignals, graceMsMax, Job } from "./job.ts";
 import type { CommandLine } from "./split-command.ts";
 
 /** SIGTERM is left out, because `stop` sends it. */
 const passedSignals = forwardedSignals.filter((signal) => signal !== "SIGTERM");
 
-/** Parses the value of `--debounce`, and returns milliseconds. */
-export function parseDebounce(text: string | undefined): number | undefined {
-  return text === undefined ? undefined : Math.min(parseDuration(text), TIMER_MS_MAX);
-}
+/** Returns the longest time that a change waits for the end of its burst, in milliseconds. */
+const longestWaitMs = (debounceMs: number): number => Math.max(5 * debounceMs, 1_000);
 
 /** Runs a command for each change or, with a debounce time, for the last change of each burst. */
 export class ChangeRunner {
   readonly #command: CommandLine;
   readonly #environment: NodeJS.ProcessEnv;
-  readonly #debounceMs: number | undefined;
+  readonly #debounce: Debounce | undefined;
   readonly #out: Output;
   /** Rejected if `watch --debounce` cannot start the user's command. */
   readonly #failure = Promise.withResolvers<never>();
@@ -32,8 +30,6 @@ export class ChangeRunner {
    * The latest change of a watched key for which `watch --debounce` has not yet started the user's command.
    */
   #pending: Change | undefined;
-  /** The debounce timer, which each change restarts. Undefined once it has fired. */
-  #timer: NodeJS.Timeout | undefined;
   #runs: Promise<void> | undefined;
   #job: Job | undefined;
   #failedExitCode: number | undefined;
@@ -51,7 +47,8 @@ export class ChangeRunner {
   ) {
     this.#environment = environment;
     this.#command = command;
-    this.#debounceMs = debounceMs;
+    if (debounceMs !== undefined)
+      this.#debounce = new Debounce(debounceMs, longestWaitMs(debounceMs), () => this.#flush());
     this.#out = out;
     for (const signal of passedSignals) process.on(signal, this.#forward);
   }
@@ -61,10 +58,14 @@ export class ChangeRunner {
    * Otherwise it resolves after the command has exited, so a slow command slows the watch down.
    */
   async add(change: Change): Promise<void> {
-    if (this.#debounceMs === undefined) return this.#run(change);
+    if (this.#debounce === undefined) return this.#run(change);
     this.#pending = change;
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#flush(), this.#debounceMs);
+    this.#debounce.recordChange();
+  }
+
+  /** With `--debounce`, schedules a run for a range that `--initial` has found empty. */
+  async addEmptyRange(revision: number): Promise<void> {
+    if (this.#debounce !== undefined) await this.add({ type: "sync", revision });
   }
 
   /**
@@ -74,6 +75,7 @@ export class ChangeRunner {
    */
   async finishAfter(watching: Promise<void>): Promise<void> {
     const drained = watching.finally(() => {
+      this.#debounce?.reset();
       this.#flush();
       return this.#runs;
     });
@@ -86,7 +88,7 @@ export class ChangeRunner {
    */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    clearTimeout(this.#timer);
+    this.#debounce?.reset();
     for (const signal of passedSignals) process.off(signal, this.#forward);
     const job = this.#job;
     // SIGTERM on top of Ctrl-C would make many programs skip their cleanup.
@@ -102,15 +104,14 @@ export class ChangeRunner {
   };
 
   #flush(): void {
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
     if (this.#pending !== undefined) this.#runs ??= this.#runPending().catch(this.#failure.reject);
   }
 
   async #runPending(): Promise<void> {
-    while (this.#pending !== undefined && this.#timer === undefined) {
+    while (this.#pending !== undefined && !this.#debounce?.isWaiting) {
       const change = this.#pending;
       this.#pending = undefined;
+      this.#debounce?.reset();
       await this.#run(change);
     }
     this.#runs = undefined;
@@ -129,25 +130,21 @@ export class ChangeRunner {
     this.#job = undefined;
     if (exit.code === 0 || this.#isStopped) return;
     this.#failedExitCode = exit.code;
-    this.#out.notice(`${this.#command[0]} ${describeExit(exit)} for revision ${change.kv.revision}`);
+    this.#out.notice(`${this.#command[0]} ${describeExit(exit)} for revision ${change.revision}`);
   }
 
   #start(change: Change, hasData: boolean): Promise<CommandExit> {
     this.#job = new Job();
     const env = { ...this.#environment, ...changeVariables(change, hasData) };
-    this.#exit = this.#job.run(this.#command, env, change.kv.value);
+    this.#exit = this.#job.run(this.#command, env, change.kv?.value ?? Buffer.alloc(0));
     return this.#exit;
   }
 }
 
-/** A change of one key. */
-type Change = Pick<WatchEvent, "type" | "kv">;
-
-/**
- * Maximum size of one environment variable on Linux, in bytes, including its name, the equals sign and the
- * final NUL.
- */
-const variableBytesMax = 128 * 1024;
+/** A change of one key, or the start of a watch on a range without keys. */
+type Change =
+  | Pick<WatchEvent, "type" | "kv" | "revision">
+  | { readonly type: "sync"; readonly kv?: undefined; readonly revision: number };
 
 /**
  * Returns the environment variables that describe a change of a key to the command of `watch KEY -- COMMAND`.
@@ -155,19 +152,19 @@ const variableBytesMax = 128 * 1024;
  * same name.
  * @param hasData - If false, the variables with the key and the value are undefined.
  */
-function changeVariables({ type, kv }: Change, hasData = true): NodeJS.ProcessEnv {
+function changeVariables({ type, kv, revision }: Change, hasData = true): NodeJS.ProcessEnv {
   const variables: NodeJS.ProcessEnv = {
     METASTORE_WATCH_EVENT_TYPE: type.toUpperCase(),
-    METASTORE_WATCH_REVISION: String(kv.revision),
+    METASTORE_WATCH_REVISION: String(revision),
     ETCD_WATCH_EVENT_TYPE: `"${type.toUpperCase()}"`,
-    ETCD_WATCH_REVISION: String(kv.revision),
+    ETCD_WATCH_REVISION: String(revision),
   };
   const set = (name: string, text: string | undefined): void => {
     const fits = text !== undefined && Buffer.byteLength(`${name}=${text}`) < variableBytesMax;
     variables[name] = fits ? text : undefined;
   };
-  for (const [name, bytes] of Object.entries({ KEY: kv.key, VALUE: kv.value })) {
-    const isCandidate = hasData && bytes.length < variableBytesMax;
+  for (const [name, bytes] of Object.entries({ KEY: kv?.key, VALUE: kv?.value })) {
+    const isCandidate = hasData && bytes !== undefined && bytes.length < variableBytesMax;
     const isText = isCandidate && isUtf8(bytes) && !bytes.includes(0);
     set(`METASTORE_WATCH_${name}`, isText ? bytes.toString("utf8") : undefined);
     set(`ETCD_WATCH_${name}`, isCandidate ? goQuote(bytes) : undefined);

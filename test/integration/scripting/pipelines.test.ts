@@ -63,11 +63,39 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       const reloads = () => linesOf(join(folder, "reloads"));
       await until(() => reloads().length > 0);
       for (const value of ["4", "5"]) await put("/app", value);
-      await watch.prints("/app\t5", "stdout");
+      await watch.prints("PUT\t/app\n".repeat(5), "stdout");
       assert.deepEqual(reloads(), ["3"]);
       writeFileSync(join(folder, "go"), "");
       await until(() => reloads().length > 1);
       assert.deepEqual(reloads(), ["3", "5"]);
+    });
+
+    it("watch --debounce runs its command although changes keep arriving", async () => {
+      const revision = await put("/busy", "0");
+      const watch = sh(`exec metastore watch /busy --rev ${revision} --debounce 1s -- echo reloaded`);
+      await until(async () => (await put("/busy", "1")) && watch.stdout.includes("reloaded"));
+    });
+
+    it("watch --initial runs its command for an empty prefix only with --debounce", async () => {
+      writeScript(
+        "show",
+        'echo "$METASTORE_WATCH_EVENT_TYPE $(printenv METASTORE_WATCH_KEY || echo no key), $(wc -c) bytes"',
+      );
+      const line = "METASTORE_WATCH_KEY=inherited metastore watch /none/ --prefix --initial --until-rev 1";
+      const watch = sh(`${line} -- show; ${line} --debounce 1s -- show`);
+      await watch.succeed();
+      assert.match(watch.stdout, /^SYNC no key, +0 bytes\n$/);
+    });
+
+    it("watch prints no value if it has a command, in any format", async () => {
+      const first = await put("/password", "hunter1");
+      await put("/password", "hunter2");
+      const { header } = await client.kv.delete("/password");
+      const line = `metastore watch /password --prev --rev ${first} --until-rev ${header.revision}`;
+      const watch = sh(`for format in simple table jsonl yaml; do ${line} -o $format -- true; done`);
+      await watch.succeed();
+      assert.equal(watch.stdout.match(/\/password/g)?.length, 4 * 3);
+      assert.doesNotMatch(watch.output, /hunter|value/i);
     });
 
     it("watch passes binary and large values to its command on stdin, continues if the command fails, and exits with that code", async () => {
