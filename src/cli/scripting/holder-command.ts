@@ -11,12 +11,12 @@ import { ConnectedCommand } from "../framework/base-command.ts";
 import { childEnvironment } from "../framework/contexts/forwarding.ts";
 import { CommandError, ExitWith, exitCode, exitSignals } from "../framework/errors/exit-codes.ts";
 import { type ConnectionFlagValues, noteFlag, type OutputFlagValues } from "../framework/flags.ts";
-import { exitWithSignal } from "../framework/main.ts";
 import type { Output } from "../framework/output/output.ts";
 import { recordStop } from "../framework/signals.ts";
 import { writeTerminalInBackground } from "../framework/streams/standard-streams.ts";
 import { lockLostError, runLocked, ttlLeftAt } from "./run-locked.ts";
 import type { CommandLine } from "./split-command.ts";
+import { exitLike } from "./stand-in.ts";
 import { Watchdog } from "./watchdog.ts";
 
 export const holderFlags = {
@@ -58,8 +58,10 @@ const waitingNoteMs = 500;
 /** Base class of the commands that hold a lock until a command exits or a signal arrives. */
 export abstract class HolderCommand extends ConnectedCommand {
   readonly #removeListeners: (() => void)[] = [];
+  #watchdog: Watchdog | undefined;
 
   protected override async dispose(): Promise<void> {
+    this.#watchdog?.kill();
     for (const remove of this.#removeListeners) remove();
     await super.dispose();
   }
@@ -68,6 +70,9 @@ export abstract class HolderCommand extends ConnectedCommand {
     const out = this.outputFor(flags);
     const ttlMs = parseTtlMs(flags.ttl ?? "10s");
     const limit = flags.wait === undefined ? {} : { waitMs: parseDuration(flags.wait) };
+    // The watchdog starts while the client library loads.
+    const guarded = holding.command && { command: holding.command, watchdog: new Watchdog() };
+    this.#watchdog = guarded?.watchdog;
     const { client } = await this.connect(flags);
     const environment = await childEnvironment(flags, process.env);
     // A contender waits through outages, so this call reports a cluster that is unreachable from the start.
@@ -75,7 +80,6 @@ export abstract class HolderCommand extends ConnectedCommand {
     writeTerminalInBackground();
     const signal = this.#takeOverSignals();
     const options = { ttl: ttlMs / 1_000, marginMs: ttlMs * ttlLeftAt.sigterm, signal, ...limit };
-    const guarded = holding.command && { command: holding.command, watchdog: new Watchdog() };
     let lock: Lock | undefined;
     try {
       lock = await acquire(client, holding, options, out);
@@ -89,13 +93,12 @@ export abstract class HolderCommand extends ConnectedCommand {
         environment,
         ...guarded,
       });
-      // A shell stops a script or a loop on Ctrl-C only if the running program dies of SIGINT.
-      if (exit.signal === "SIGINT") process.once("exit", () => exitWithSignal("SIGINT"));
-      if (exit.code !== 0) throw new ExitWith(exit.code);
+      exitLike(exit);
     } catch (error) {
       if (error instanceof CommandError && error.code === "STILL_RUNNING") lock = undefined;
       throw error;
     } finally {
+      // It must not act on its last deadline while the release waits for the cluster.
       guarded?.watchdog.kill();
       if (lock !== undefined) await release(lock, holding.title, out);
     }

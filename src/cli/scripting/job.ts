@@ -1,6 +1,6 @@
 /** Starts the user's command, and finds, signals and terminates the processes that belong to it. */
 
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
@@ -9,7 +9,7 @@ import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
 import { isHeeded } from "../framework/signals.ts";
 import type { CommandLine } from "./split-command.ts";
-import { sharesTerminal, withHangupIgnored } from "./terminal-sharing.ts";
+import { hasTraceOfNohup, sharesTerminal, withHangupIgnored } from "./terminal-sharing.ts";
 
 /** Maximum time between SIGTERM and SIGKILL, in milliseconds. */
 export const graceMsMax = 5_000;
@@ -22,6 +22,14 @@ const hasProcessGroups = process.platform !== "win32";
 export const forwardedSignals = (
   ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGUSR1", "SIGUSR2", "SIGWINCH"] as const
 ).filter(isHeeded);
+
+/**
+ * Returns whether a SIGHUP can only be a request, such as that of a service manager to reload. Without a controlling
+ * terminal there is no logout.
+ */
+export function isHangupRequested(): boolean {
+  return readProcess("self")?.hasTerminal === false && !hasTraceOfNohup();
+}
 
 /** Returns the time of the host's monotonic clock, which all processes share, in milliseconds. */
 export const monotonicMs = (): number => Number(process.hrtime.bigint() / 1_000_000n);
@@ -117,8 +125,9 @@ export class Job {
     const { pid, sharedSession } = this.address;
     const hasTerminal = sharedSession !== undefined && readProcess("self")?.isForeground === true;
     if (pid === undefined || (hasTerminal && ["SIGINT", "SIGQUIT", "SIGWINCH"].includes(signal))) return;
-    // The command defines the meaning of SIGUSR1 and SIGUSR2. They would terminate the job's other processes.
-    if (signal === "SIGUSR1" || signal === "SIGUSR2") send(pid, signal);
+    // The command defines the meaning of these signals. They would terminate the job's other processes.
+    const isReload = signal === "SIGHUP" && !isHeeded(signal);
+    if (signal === "SIGUSR1" || signal === "SIGUSR2" || isReload) send(pid, signal);
     else this.#signal(signal);
   }
 
@@ -202,6 +211,29 @@ function send(pid: number, signal: NodeJS.Signals | 0): boolean {
   } catch {
     return false;
   }
+}
+
+/**
+ * Checks the size of a command's arguments and environment, whose limit depends on the system, without running it.
+ * @throws CommandError if they are too large.
+ */
+export function assertStartable(command: CommandLine, env: NodeJS.ProcessEnv): void {
+  const marked = { ...env, [newAddress().marker]: "1" };
+  const { error } = spawnSync(process.execPath, ["--version", "--", ...command], {
+    env: marked,
+    stdio: "ignore",
+  });
+  if ((error as NodeJS.ErrnoException | undefined)?.code === "E2BIG") throw startError(command[0], error!);
+}
+
+/** Returns the error for a job that `terminate` could not end. */
+export function stillRunningError(consequence: string): CommandError {
+  return new CommandError(
+    "STILL_RUNNING",
+    exitCode.runtime,
+    `a process of the command is still running after SIGKILL; ${consequence}`,
+    "find the process with ps and stop it; it may belong to another user or be blocked in the kernel",
+  );
 }
 
 function startError(program: string, { code, message }: NodeJS.ErrnoException): CommandError {

@@ -1,13 +1,19 @@
 /** Runs a command while a lock is held, and terminates its processes before the lock can pass on. */
 
 import { once } from "node:events";
-import { isatty } from "node:tty";
 import type { Lock } from "../../client/index.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
-import { openedStdin } from "../framework/input/stdin.ts";
 import type { Output } from "../framework/output/output.ts";
-import { type CommandExit, describeExit, forwardedSignals, Job, monotonicMs } from "./job.ts";
+import {
+  type CommandExit,
+  describeExit,
+  forwardedSignals,
+  Job,
+  monotonicMs,
+  stillRunningError,
+} from "./job.ts";
 import type { CommandLine } from "./split-command.ts";
+import { inputOfCommand } from "./stand-in.ts";
 import type { Watchdog, WatchdogReport } from "./watchdog.ts";
 
 /**
@@ -70,9 +76,7 @@ export async function runLocked({
   const timer = setInterval(() => watchdog.report(report(), { isPeriodic: true }), reportIntervalMs);
   try {
     watchdog.report(report());
-    // If the CLI itself reads a pipe or a file on stdin, as in a batch, the command must not consume that input.
-    const input = openedStdin() === undefined || isatty(0) ? undefined : Buffer.alloc(0);
-    const exit = job.run(command, { ...environment, ...lockVariables(lock) }, input);
+    const exit = job.run(command, { ...environment, ...lockVariables(lock) }, inputOfCommand());
     watchdog.report(report());
     await Promise.race([exit, lost]);
     const wasLost = lock.signal.aborted;
@@ -80,7 +84,7 @@ export async function runLocked({
     sendsSigterm = !watchdog.isDue;
     watchdog.report(report());
     if (!(await job.terminate(() => timeWhenLeft(ttlLeftAt.sigkill), sendsSigterm)))
-      throw stillRunningError();
+      throw stillRunningError("the lock will expire with its lease");
     isOver = true;
     const wasTerminatedByWatchdog = await watchdog.dismiss();
     if (wasLost || wasTerminatedByWatchdog)
@@ -111,14 +115,5 @@ export function lockLostError({ signal }: Lock, consequence?: string): CommandEr
     exitCode.lockLost,
     consequence === undefined ? cause : `${cause}; ${consequence}`,
     "check whether the protected work was completed; a longer --ttl tolerates longer outages",
-  );
-}
-
-function stillRunningError(): CommandError {
-  return new CommandError(
-    "STILL_RUNNING",
-    exitCode.runtime,
-    "a process of the command is still running after SIGKILL; the lock will expire with its lease",
-    "find the process with ps and stop it; it may belong to another user or be blocked in the kernel",
   );
 }

@@ -23,7 +23,7 @@ export function splitCommand(
     at = argv.indexOf("--", at + 2);
   if (at < 0) return { own: [...argv], command: undefined };
   const [program, ...args] = argv.slice(at + 1);
-  if (!program) throw new UsageError("no command follows --", "name a program after --, or omit --");
+  if (!program) throw new UsageError("no command follows --", "name a program after --");
   return { own: argv.slice(0, at), command: [program, ...args] };
 }
 

@@ -34,7 +34,7 @@ export function withHangupIgnored(command: CommandLine, path = ""): CommandLine 
 }
 
 /** bash and zsh name the program that they have started in `_`. GNU's `nohup` opens stdin for writing only. */
-function hasTraceOfNohup(): boolean {
+export function hasTraceOfNohup(): boolean {
   if (basename(process.env["_"] ?? "") === "nohup") return true;
   return /^flags:\s*[0-7]*1$/m.test(readFileSync("/proc/self/fdinfo/0", "latin1"));
 }

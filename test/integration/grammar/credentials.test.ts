@@ -21,7 +21,7 @@ import { makeCertificates } from "../../../src/cli/certs/certificate-directory.t
 import { parseOwner } from "../../../src/cli/framework/input/certificate-owner.ts";
 import { commands } from "../../../src/program.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
-import { run } from "./in-process.ts";
+import { run, withFlags } from "./in-process.ts";
 
 /** These need stdin, a terminal or a signal. test/integration/contexts runs `batch`. */
 const exempt = ["batch", "browse", "archive run", "record"];
@@ -48,6 +48,7 @@ const argumentsOf: Record<string, string> = {
   "role grant": "r read k",
   "role revoke": "r k",
   rollback: "--prefix k --rev 1 --yes",
+  run: "k/ -- true",
   "snapshot save": "DIR/backup.snap",
   txn: "DIR/txn.yaml",
   undo: "2 k --yes",
@@ -211,7 +212,7 @@ describe("Every command that connects", function () {
       for (const [name, args] of lines) {
         seen.clear();
         const choice = name === "mirror" ? ["--from", flag[1], "--to", flag[1]] : flag;
-        const { stderr } = await run([...`${name} ${args}`.trim().split(" "), ...choice].map(filled));
+        const { stderr } = await run(withFlags(`${name} ${args}`, choice).map(filled));
         const received = [...seen].sort().join(", ");
         if (received !== expected.join(", ")) problems.push(`${name} sent [${received}]: ${stderr}`);
       }

@@ -9,7 +9,7 @@ import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
-import { run } from "./in-process.ts";
+import { run, withFlags } from "./in-process.ts";
 
 type Situation = "noServer" | "noQuorum" | "noCredentials" | "noPermission";
 
@@ -115,6 +115,7 @@ const rows: Record<string, Row> = {
   "role revoke": { args: "r k" },
   "role show": { args: "r" },
   rollback: { args: "--prefix k --rev 1 --yes" },
+  run: { args: "k/ -- true" },
   "snapshot save": { args: "DIR/backup.snap", noQuorum: succeeds },
   txn: { args: "DIR/txn.yaml" },
   undo: { args: "2 k --yes" },
@@ -211,7 +212,7 @@ describe("Every command", function () {
     const flags = ["--timeout", waits(row, situation) ? "1s" : "60s"];
     if (!row.args.includes("ENDPOINTS")) flags.push("--endpoints", endpoints[situation]);
     if (situation === "noPermission") flags.push("--user", "nobody:secret-password");
-    const ran = await run([...`${name} ${args}`.trim().split(" "), ...flags]);
+    const ran = await run(withFlags(`${name} ${args}`, flags));
     const said = row[situation] ? ran.stdout + ran.stderr + ran.hint : (ran.hint ?? "");
     const isRight =
       [code].flat().includes(ran.exitCode) &&

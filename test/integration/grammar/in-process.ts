@@ -23,6 +23,12 @@ const config = new PackageConfig(
   async (words) => (await run(words)).exitCode,
 );
 
+/** Splits a line into words, and adds flags at its end or before the command that follows `--`. */
+export function withFlags(line: string, flags: readonly string[]): string[] {
+  const words = line.trim().split(" ");
+  return words.toSpliced(words.includes("--") ? words.indexOf("--") : words.length, 0, ...flags);
+}
+
 /**
  * Runs a command line as if its output were piped. The command must not read stdin.
  * @param isAlone - True if no other command runs meanwhile. Its suggestions then have its connection flags, as in the CLI.

@@ -42,6 +42,7 @@ describe("The standard streams and the terminal of the CLI", function () {
     cli = (await cliCommand()).map((word) => `"${word}"`).join(" ");
     client = connect({ endpoints: [endpoint] });
     await client.put("large", large);
+    await client.put("app/color", "blue");
   });
   beforeEach(() => {
     folder = temporaryFolder();
@@ -120,8 +121,16 @@ describe("The standard streams and the terminal of the CLI", function () {
   const rows = kinds.flatMap((first, i) =>
     kinds.map((second, j) => [first, second, kinds[(i + j) % 3]!] as const),
   );
-  for (const [stdin, stdout, stderr] of [...rows, ["file", "file", "file"] as const]) {
-    it(`gives a locked command the terminal and Ctrl-C with stdin on a ${stdin}, stdout on a ${stdout} and stderr on a ${stderr}`, async () => {
+  const allRows = [...rows, ["file", "file", "file"] as const];
+  // The commands share their code for the streams, so `run` needs only each stream on each kind.
+  const shiftedRows = kinds.map((_, i) => [kinds[i]!, kinds[(i + 1) % 3]!, kinds[(i + 2) % 3]!] as const);
+  const cases = [
+    ...allRows.map((row) => ["lock matrix", ...row] as const),
+    ...shiftedRows.map((row) => ["run app/", ...row] as const),
+    ...kinds.map((kind) => ["run app/ --restart", kind, kind, kind] as const),
+  ];
+  for (const [words, stdin, stdout, stderr] of cases) {
+    it(`gives the command of "${words}" the terminal and Ctrl-C with stdin on a ${stdin}, stdout on a ${stdout} and stderr on a ${stderr}`, async () => {
       await run(`cat >probe.sh <<'END'
 trap 'echo interrupted >signal; exit 7' INT
 echo name? >/dev/tty; read -r name </dev/tty
@@ -131,7 +140,7 @@ while :; do sleep 0.05; done
 END`);
       // The terminal closes if no descriptor refers to it.
       const redirections = `3<&0 ${inputs[stdin]} ${outputs(1)[stdout]} ${outputs(2)[stderr]}`;
-      const terminal = inTerminal(`exec ${cli} lock matrix -- bash probe.sh ${redirections}`);
+      const terminal = inTerminal(`exec ${cli} ${words} -- bash probe.sh ${redirections}`);
       await terminal.shows("name?", 0, 60_000);
       terminal.type("world\n");
       const shown = (fd: number, kind: string) => (kind === "terminal" ? terminal.output : read(`out${fd}`));
@@ -150,14 +159,15 @@ END`);
     ["nohup", "nohup", "env --default-signal=HUP bash"],
     ["a script that ignores SIGHUP", "trap '' HUP; exec </dev/null;", "bash"],
   ]) {
-    it(`lets a locked command survive a logout under ${how}`, async () => {
-      const job = "echo $PPID >pid; until [ -e hungup ]; do sleep 0.05; done; echo yes >survived";
-      const terminal = inTerminal(`${start} ${cli} lock logout -- ${program} -c '${job}' >log 2>&1; :`);
-      await written("pid");
-      process.kill(-terminal.pid, "SIGHUP");
-      await run("touch hungup");
-      await written("survived");
-    });
+    for (const words of ["lock logout", "run app/"])
+      it(`lets the command of "${words}" survive a logout under ${how}`, async () => {
+        const job = "echo $PPID >pid; until [ -e hungup ]; do sleep 0.05; done; echo yes >survived";
+        const terminal = inTerminal(`${start} ${cli} ${words} -- ${program} -c '${job}' >log 2>&1; :`);
+        await written("pid");
+        process.kill(-terminal.pid, "SIGHUP");
+        await run("touch hungup");
+        await written("survived");
+      });
   }
 
   it("gives the command of a watch the terminal, and no SIGTERM on top of Ctrl-C", async () => {

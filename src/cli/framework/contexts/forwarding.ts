@@ -14,7 +14,7 @@ import { resolveCluster } from "./selection.ts";
 
 /** Matches the names of the commands that connect to a cluster. A test checks that no command is missing. */
 const connectedCommand =
-  /^((alarm|auth|cluster|leader|lease|member|quota|role|user) .+|archive (run|verify)|snapshot save|bench|blame|browse|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|operation|put|record|resume|rollback|txn|undo|version|wait|watch)$/;
+  /^((alarm|auth|cluster|leader|lease|member|quota|role|user) .+|archive (run|verify)|snapshot save|bench|blame|browse|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|operation|put|record|resume|rollback|run|txn|undo|version|wait|watch)$/;
 
 /** Matches the names of the commands that have the flag `--changes`. */
 const readerOfChanges = /^(diff|get|history|log|resume|rollback|undo)$/;
@@ -98,4 +98,12 @@ export async function childEnvironment(
     METASTORE_INSECURE_SKIP_TLS_VERIFY: flags["insecure-skip-tls-verify"]?.toString(),
   }).filter((entry): entry is [string, string] => Boolean(entry[1]));
   return { ...environment, ...Object.fromEntries([...ofEtcdctl, ...given]) };
+}
+
+/** Removes the passwords of the CLI and of etcdctl. A user variable with a colon may be NAME:PASSWORD. */
+export function withoutPasswords(variables: Environment): Environment {
+  const hasPassword = (name: string, value = ""): boolean =>
+    /^(METASTORE|ETCDCTL)_PASSWORD$/.test(name) ||
+    (/^(METASTORE|ETCDCTL)_USER$/.test(name) && value.includes(":"));
+  return Object.fromEntries(Object.entries(variables).filter(([name, value]) => !hasPassword(name, value)));
 }

@@ -201,7 +201,7 @@ export const commandGroups: Readonly<Record<string, readonly string[]>> = {
   "READ AND WRITE KEYS": ["get", "put", "del", "edit", "txn", "batch"],
   "BROWSE AND COPY": ["browse", "ls", "du", "export", "import", "mirror"],
   "REVIEW AND UNDO CHANGES": ["undo", "log", "blame", "history", "diff", "rollback", "resume", "operation"],
-  "WATCH AND COORDINATE": ["watch", "wait", "lock", "elect", "lease"],
+  "WATCH AND COORDINATE": ["run", "watch", "wait", "lock", "elect", "lease"],
   "RUN SERVERS": ["serve", "playground"],
   "OPERATE A CLUSTER": [
     "cluster",
