@@ -68,7 +68,7 @@ export class Supervisor implements Disposable {
     this.#watchdog = undefined;
   }
 
-  /** Waits for the last exit, and terminates what remains, which would run beside the copy that a service manager starts next. */
+  /** Waits for the last exit, and terminates what remains, which would overlap with the copy that a service manager starts next. */
   async #finishAfter(exit: Promise<CommandExit>): Promise<CommandExit> {
     const result = await exit;
     await this.#terminate();
