@@ -5,7 +5,7 @@
  */
 
 import { costOf, RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
-import type { DiskDatabase, DiskOperation, DiskPair } from "./database.ts";
+import { type DiskDatabase, type DiskOperation, type DiskPair, RANGE_DELETION_KEYS_MIN } from "./database.ts";
 import { type DiskLayout, decodeGarbage, garbageKind, space } from "./layout.ts";
 import { decodeBlock } from "./packed/deletion-block.ts";
 
@@ -24,6 +24,8 @@ export interface GarbageBatch {
   readonly sizeBytes: number;
   /** True if the compaction has no more records to remove after this batch. */
   readonly isFinished: boolean;
+  /** The index key at which the next batch starts. */
+  readonly next: Buffer;
 }
 
 /**
@@ -40,11 +42,13 @@ export async function collectGarbage(
   revision: number,
   recordsMax: number,
 ): Promise<GarbageBatch> {
+  const start = from ?? layout.start(space.garbage);
   const iterator = database.iterate({
-    start: from ?? layout.start(space.garbage),
+    start,
     end: layout.garbage({ modRevision: revision + 1, sub: 0 }, garbageKind.superseded),
   });
   const operations: DiskOperation[] = [];
+  const entryKeys: Buffer[] = [];
   let records = 0;
   let sizeBytes = 0;
   let isFinished = false;
@@ -55,7 +59,7 @@ export async function collectGarbage(
       for (const entry of page) {
         if (records >= recordsMax) break;
         const sizes = remove(layout, entry, operations);
-        operations.push({ key: entry.key, value: undefined });
+        entryKeys.push(entry.key);
         records += sizes.length;
         for (const size of sizes) sizeBytes += size;
       }
@@ -63,7 +67,11 @@ export async function collectGarbage(
   } finally {
     void iterator.close();
   }
-  return { operations, records, sizeBytes, isFinished };
+  const next = entryKeys.length === 0 ? start : Buffer.concat([entryKeys.at(-1)!, NUL]);
+  if (entryKeys.length >= RANGE_DELETION_KEYS_MIN)
+    operations.push({ key: start, value: undefined, end: next });
+  else for (const key of entryKeys) operations.push({ key, value: undefined });
+  return { operations, records, sizeBytes, isFinished, next };
 }
 
 /** Appends the deletes for the records that an entry of `G` lists to `into`, and returns the size of each record. */
@@ -89,12 +97,4 @@ function remove(layout: DiskLayout, { key, value }: DiskPair, into: DiskOperatio
     if (!isBlock) drop(layout.oldVersion(version.key, version));
     return version.key.length + version.valueBytes + RECORD_OVERHEAD_BYTES;
   });
-}
-
-/**
- * Returns the database key at which a compaction resumes its scan for removable records after the given
- * batch. The batch must not be empty.
- */
-export function nextBatchStart({ operations }: GarbageBatch): Buffer {
-  return Buffer.concat([operations.at(-1)!.key, NUL]);
 }

@@ -78,6 +78,12 @@ export interface DiskOperation {
   readonly end?: Uint8Array;
 }
 
+/**
+ * Minimum number of keys for which one range deletion replaces their deletes. RocksDB's reads slow down if its write
+ * buffer holds very many range deletions.
+ */
+export const RANGE_DELETION_KEYS_MIN = 256;
+
 export interface DiskDatabaseOptions {
   readonly path: string;
   /**

@@ -5,9 +5,10 @@
 
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
-import type { KeyCounts } from "./key-counts.ts";
+import type { KeyCounts, Uncounted } from "./key-counts.ts";
 import type { DiskLayer } from "./layer.ts";
 import { type DiskLayout, decodeCount, encodeCount, type StoreTotals, space } from "./layout.ts";
+import { cachedKeys, type RecordCache } from "./record-cache.ts";
 import type { RootFormat } from "./root.ts";
 import { type ReadPoint, scanKeys } from "./scan.ts";
 
@@ -142,14 +143,24 @@ export async function readBuckets(database: DiskDatabase, layout: DiskLayout) {
  * Splits oversized ranges in the key-count index. That index divides the key space into ranges and stores the
  * number of keys in each.
  */
-export async function splitFullBuckets(counts: KeyCounts, readPoint: () => ReadPoint): Promise<void> {
+export async function splitFullBuckets(
+  counts: KeyCounts,
+  cache: RecordCache,
+  readPoint: () => ReadPoint,
+): Promise<void> {
   for (;;) {
     const bucket = counts.beginSplit();
     if (bucket === undefined) return;
-    const point = readPoint();
-    const keys: ByteString[] = [];
-    const interval = { start: bucket.start, end: bucket.end === EMPTY ? OPEN_END : bucket.end };
-    await scanKeys(point, interval, point.revision).visit((key) => keys.push(key));
+    // A bucket is usually full because of recent puts, whose keys are still in the cache.
+    const keys = cachedKeys(cache, counts, bucket) ?? (await readKeys(readPoint(), bucket));
     counts.endSplit(bucket, keys);
   }
+}
+
+async function readKeys(point: ReadPoint, { start, end }: Uncounted): Promise<ByteString[]> {
+  const keys: ByteString[] = [];
+  await scanKeys(point, { start, end: end === EMPTY ? OPEN_END : end }, point.revision).visit((key) =>
+    keys.push(key),
+  );
+  return keys;
 }

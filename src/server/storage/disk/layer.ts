@@ -7,7 +7,7 @@ import { type ByteString, EMPTY, keyAfter } from "../../../lib/bytes.ts";
 import { SortedMap, type SortedMapCursor } from "../../util/sorted-map.ts";
 import { isBeforeEnd, type KeyInterval, type VersionedRecord } from "../engine.ts";
 import { costOf } from "../record-cost.ts";
-import type { DiskOperation } from "./database.ts";
+import { type DiskOperation, RANGE_DELETION_KEYS_MIN } from "./database.ts";
 import type { KeyCounts } from "./key-counts.ts";
 import {
   type DiskLayout,
@@ -18,12 +18,6 @@ import {
   garbageKind,
 } from "./layout.ts";
 import { BLOCK_DELETIONS, BLOCK_KEY_BYTES_MAX, encodeBlock } from "./packed/deletion-block.ts";
-
-/**
- * Minimum number of keys for which one range deletion replaces their deletes. RocksDB's reads slow down if its write
- * buffer holds very many range deletions.
- */
-const RANGE_DELETION_KEYS_MIN = 256;
 
 /** The changes to one key within a layer (an in-memory batch of records). */
 interface LayerKey {

@@ -59,6 +59,8 @@ export const entryKind = { put: 0, tombstone: 1, block: 2 } as const;
 export const LARGE_VALUE_BYTES = 8_192;
 
 const PREFIX_BYTES = 5;
+/** The end of an escaped key in `P`. */
+const KEY_END = "\0\0";
 export const POSITION_BYTES = 12;
 const TWO_32 = 0x1_0000_0000;
 
@@ -116,16 +118,19 @@ export class DiskLayout {
   }
 
   oldVersion(key: ByteString, { modRevision, sub }: RecordPosition): Buffer {
-    const name = this.#prefix + space.oldVersions + escaped(key);
-    const bytes = Buffer.allocUnsafe(name.length + POSITION_BYTES);
-    bytes.write(name, 0, "latin1");
-    writePosition(bytes, name.length, modRevision, sub);
+    const name = escaped(key);
+    const positionAt = PREFIX_BYTES + name.length + KEY_END.length;
+    const bytes = this.#allocate(space.oldVersions, name.length + KEY_END.length + POSITION_BYTES);
+    writeInto(bytes, name, PREFIX_BYTES);
+    bytes[positionAt - 2] = 0;
+    bytes[positionAt - 1] = 0;
+    writePosition(bytes, positionAt, modRevision, sub);
     return bytes;
   }
 
   /** Returns the RocksDB key at which to start scanning for the old versions of the user key `key`. */
   oldVersionsStart(key: ByteString): Buffer {
-    return Buffer.from(this.#prefix + space.oldVersions + escaped(key), "latin1");
+    return Buffer.from(this.#prefix + space.oldVersions + escaped(key) + KEY_END, "latin1");
   }
 
   positionOfOldVersion(bytes: Buffer): RecordPosition {
@@ -192,12 +197,12 @@ export function generationStart(generation: number): Buffer {
   return bytes;
 }
 
-function escaped(key: ByteString): string {
-  return `${key.includes("\0") ? key.replaceAll("\0", "\0\x01") : key}\0\0`;
+function escaped(key: ByteString): ByteString {
+  return key.includes("\0") ? (key.replaceAll("\0", "\0\x01") as ByteString) : key;
 }
 
 function unescaped(name: string): ByteString {
-  const key = name.slice(0, -2);
+  const key = name.slice(0, -KEY_END.length);
   return (key.includes("\0") ? key.replaceAll("\0\x01", "\0") : key) as ByteString;
 }
 
@@ -227,6 +232,12 @@ function readNumber(bytes: Buffer, at: number): number {
 /** Reads a lease id. Returns the constant `0n` for a key without a lease, which avoids allocating a bigint. */
 function readLease(bytes: Buffer, at: number): bigint {
   return readUint32(bytes, at) === 0 && readUint32(bytes, at + 4) === 0 ? 0n : bytes.readBigInt64BE(at);
+}
+
+/** Writes a lease id. Most keys have none, and then need no arithmetic on bigints. */
+function writeLease(bytes: Buffer, at: number, lease: bigint): void {
+  if (lease === 0n) writeNumber(bytes, at, 0);
+  else bytes.writeBigInt64BE(lease, at);
 }
 
 /** Writes the low 32 bits of an integer. Unlike Buffer's method, this does not validate its arguments. */
@@ -366,7 +377,7 @@ export function encodeNewest(record: VersionedRecord): Buffer {
   writePosition(bytes, 0, record.modRevision, record.sub);
   writeNumber(bytes, 12, record.createRevision);
   writeVersionAndStamp(bytes, 20, NEWEST_HEADER_BYTES, record);
-  bytes.writeBigInt64BE(record.lease, 28);
+  writeLease(bytes, 28, record.lease);
   if (isReference) {
     bytes[REFERENCE_AT] = 1;
     writeUint32(bytes, valueAt, value.length);
@@ -446,7 +457,7 @@ export function encodeRecord(record: VersionedRecord): Buffer {
   bytes[0] = record.tombstone ? entryKind.tombstone : entryKind.put;
   writeNumber(bytes, 1, record.createRevision);
   writeVersionAndStamp(bytes, 9, RECORD_HEADER_BYTES, record);
-  bytes.writeBigInt64BE(record.lease, 17);
+  writeLease(bytes, 17, record.lease);
   bytes.writeUInt32BE(key.length, 25);
   writeInto(bytes, key, keyAt);
   writeInto(bytes, value, keyAt + key.length);
@@ -510,7 +521,7 @@ export function encodeGarbage(record: VersionedRecord): Buffer {
   const bytes = Buffer.allocUnsafe(POSITION_BYTES + 4 + key.length);
   writePosition(bytes, 0, modRevision, sub);
   bytes.writeUInt32BE(payloadBytesOf(record), POSITION_BYTES);
-  bytes.write(key, POSITION_BYTES + 4, "latin1");
+  writeInto(bytes, key, POSITION_BYTES + 4);
   return bytes;
 }
 

@@ -70,6 +70,8 @@ export class RecordCache {
   readonly #history: VersionedRecord[] = [];
   /** For each element of `#history`, the record that it superseded, or undefined if its key did not exist. */
   readonly #superseded: (VersionedRecord | undefined)[] = [];
+  /** For each element of `#history`, its share of `#historySizeBytes`. An eviction then need not load the old records from memory. */
+  readonly #historyCosts: number[] = [];
   /** The position after which `#history` holds all records. */
   #historyStart: RecordPosition;
   /** The position of the last record that was appended before the young half was started. */
@@ -87,7 +89,9 @@ export class RecordCache {
   append(record: VersionedRecord, superseded: VersionedRecord | undefined): void {
     this.#history.push(record);
     this.#superseded.push(superseded);
-    this.#historySizeBytes += this.#historyCostAt(this.#history.length - 1);
+    const costBytes = this.#historyCostOf(record, superseded);
+    this.#historyCosts.push(costBytes);
+    this.#historySizeBytes += costBytes;
     if (record.tombstone) this.#delete(record.key);
     else this.set(record);
     const sizeBytesMax = this.#sizeBytesMax * HISTORY_SHARE;
@@ -240,19 +244,18 @@ export class RecordCache {
   /** Evicts the oldest records of the history until the rest are after `position` and fit in `sizeBytesMax`. */
   #evictHistory(position: RecordPosition, sizeBytesMax = Number.POSITIVE_INFINITY): void {
     let count = firstAfter(this.#history, position);
-    for (let i = 0; i < count; i++) this.#historySizeBytes -= this.#historyCostAt(i);
-    while (this.#historySizeBytes > sizeBytesMax) this.#historySizeBytes -= this.#historyCostAt(count++);
+    for (let i = 0; i < count; i++) this.#historySizeBytes -= this.#historyCosts[i]!;
+    while (this.#historySizeBytes > sizeBytesMax) this.#historySizeBytes -= this.#historyCosts[count++]!;
     if (count === 0) return;
     const { modRevision, sub } = this.#history[count - 1] as VersionedRecord;
     this.#historyStart = { modRevision, sub };
     this.#history.splice(0, count);
     this.#superseded.splice(0, count);
+    this.#historyCosts.splice(0, count);
   }
 
   /** Returns the size of the records that an element of the history keeps and that do not count under a key. */
-  #historyCostAt(index: number): number {
-    const record = this.#history[index] as VersionedRecord;
-    const superseded = this.#superseded[index];
+  #historyCostOf(record: VersionedRecord, superseded: VersionedRecord | undefined): number {
     const ownBytes = record.tombstone || this.#isTooLarge(record) ? costOf(record) : 0;
     return superseded === undefined ? ownBytes : ownBytes + costOf(superseded);
   }
@@ -307,6 +310,16 @@ export function visitCached(
 export function cachedCount(cache: RecordCache, counts: KeyCounts, part: Uncounted): number | undefined {
   const { start, end, count } = counts.bucketOf(part.start);
   return cache.count(start, end) === count ? cache.count(part.start, part.end) : undefined;
+}
+
+/** Returns the keys of a bucket in order, or undefined unless all of them are cached. */
+export function cachedKeys(
+  cache: RecordCache,
+  counts: KeyCounts,
+  bucket: Uncounted,
+): ByteString[] | undefined {
+  const count = cachedCount(cache, counts, bucket);
+  return count === undefined ? undefined : cache.keys(bucket.start, bucket.end, count);
 }
 
 /** Returns a test of whether the cache proves that a key does not exist. The test is valid until the store or the cache changes. */

@@ -19,7 +19,7 @@ import type {
   VersionedRecord,
 } from "../engine.ts";
 import { costOf } from "../record-cost.ts";
-import { collectGarbage, nextBatchStart } from "./compaction.ts";
+import { collectGarbage } from "./compaction.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
 import {
   BackgroundFlush,
@@ -475,7 +475,7 @@ export class RecordStore {
     this.#storedCheckpoint = checkpoint;
     this.#written = totals.last;
     this.#layers.shift();
-    await splitFullBuckets(this.counts, () => this.readPoint());
+    await splitFullBuckets(this.counts, this.cache, () => this.readPoint());
   }
 
   /**
@@ -547,7 +547,7 @@ export class RecordStore {
     this.#stored = stored;
     this.#totals = without(this.#totals);
     this.removed = { records: this.removed.records + records, sizeBytes: this.removed.sizeBytes + sizeBytes };
-    this.#garbageFrom = nextBatchStart(batch);
+    this.#garbageFrom = batch.next;
     return isFinished;
   }
 

@@ -53,6 +53,22 @@ describe("Compaction in the disk storage engine", () => {
     assert.ok(removed > 5, `${removed} crashes came after the removal`);
   });
 
+  it("removes each old version exactly once, with large and small batches and across a restart", async () => {
+    const database = new SimDiskDatabase({ seed: 1 });
+    const engine = await openWith(database, put("a", 2, 0));
+    for (let revision = 3; revision <= 1_001; revision++) engine.append([put("a", revision, 0)]);
+    for (const recordsMax of [300, 10, 300]) assert.equal(await engine.compactStep(900, recordsMax), false);
+    await engine.sync();
+    const found = await open(database.reboot("torn", { seed: 1 }));
+    for (const revision of [900, 1_001]) {
+      while (!(await found.compactStep(revision, 1_000)));
+      const left = await found.records(0, 1_001).next(1_000);
+      assert.deepEqual([left[0]?.modRevision, left.length], [revision, 1_002 - revision]);
+      assert.equal(found.stats().records, left.length);
+    }
+    await found.close();
+  });
+
   /** Opens an engine with `keys` keys that have two versions each. */
   async function openWithOldVersions(database: PlainDiskDatabase, keys: number): Promise<DiskEngine> {
     const engine = await open(database);
