@@ -3,9 +3,14 @@
  * and the files get them later. In between, they are kept here, so that a lookup need not wait for the save.
  */
 
-import { type ChangeFile, fileCovering, type Span, type TimeRow } from "../../history/change-files/index.ts";
-import { ambiguousTimeError, CLOCK_STEP_MS_MAX } from "../state/index.ts";
-import type { ChangeLog } from "./change-log.ts";
+import {
+  type ChangeDirectory,
+  type ChangeFile,
+  fileCovering,
+  type Span,
+  type TimeRow,
+} from "../../history/change-files/index.ts";
+import { ambiguousTimeError, CLOCK_STEP_MS_MAX, type StateMachine } from "../state/index.ts";
 
 /** The times of the revisions that are compacted and not saved, in the form of a file. */
 interface Unsaved extends Span, Pick<ChangeFile, "timeMsMin" | "timeMsMax"> {
@@ -14,10 +19,16 @@ interface Unsaved extends Span, Pick<ChangeFile, "timeMsMin" | "timeMsMax"> {
 
 type TimeSource = ChangeFile | Unsaved;
 
-type TimedLog = Pick<
-  ChangeLog,
-  "state" | "directory" | "files" | "firstRevision" | "savedRevision" | "open" | "waitUntilSaved"
->;
+/** The parts of `ChangeLog` that a lookup needs. */
+interface TimedLog {
+  readonly state: StateMachine;
+  readonly directory: ChangeDirectory;
+  readonly files: readonly ChangeFile[];
+  readonly firstRevision: number;
+  readonly savedRevision: number;
+  open(): Promise<void>;
+  waitUntilSaved(): Promise<void>;
+}
 
 export class CompactedTimes {
   readonly #changeLog: TimedLog;
