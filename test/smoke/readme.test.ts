@@ -14,6 +14,7 @@ describe("The README", () => {
       /^n1 .* leader +ok /m,
       /demo\.snap/,
       /^0 created, 1 overwritten/m,
+      /^blue$/m,
       /^The color is green$/m,
     ])
       assert.match(output, pattern);
