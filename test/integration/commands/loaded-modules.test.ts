@@ -46,7 +46,7 @@ describe("The chunks of the program", function () {
 
   const unneeded = [
     /src\/server\//,
-    /src\/undo\/(?!kube-policy\/(controller-)?manager)/,
+    /src\/undo\/(?!kube-policy\/manager-advice)/,
     /node_modules\/(zod|yaml|ink|express|ejs|minimatch|@aws-sdk|@peculiar|node-forge)\//,
     /@oclif\/core\/lib\/(config|help)\//,
     /grpc-js\/.*\/server\.[jt]s/,
