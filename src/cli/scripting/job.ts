@@ -145,9 +145,12 @@ export class Job {
     const graceEndMs = monotonicMs() + graceMsMax;
     const leftMs = (): number => Math.min(graceEndMs, deadlineMs()) - monotonicMs();
     if (sendsSigterm) this.#wasRunning = this.#signal("SIGTERM");
-    // A stopped process handles SIGTERM only after it has been continued.
-    if (hasProcessGroups) this.#signal("SIGCONT");
-    while (leftMs() > 0 && this.#signal(0)) await sleep(Math.max(Math.min(pollIntervalMs, leftMs()), 0));
+    // Usually nothing is left, and each signal reads the whole process table.
+    if (!sendsSigterm || this.#wasRunning) {
+      // A stopped process handles SIGTERM only after it has been continued.
+      if (hasProcessGroups) this.#signal("SIGCONT");
+      while (leftMs() > 0 && this.#signal(0)) await sleep(Math.max(Math.min(pollIntervalMs, leftMs()), 0));
+    }
     const giveUpMs = monotonicMs() + killWaitMsMax;
     while (this.#signal("SIGKILL")) {
       if (monotonicMs() > giveUpMs) return false;
