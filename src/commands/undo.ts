@@ -107,7 +107,7 @@ With the root role, the list also has the changes to users and roles. --all leav
 
 ${planHelp}
 
-The deletion of a Kubernetes object is one entry, with what it took along. To undo a prune or "helm uninstall", select its period with --all --deleted. If several objects of one name were deleted, the result has the command for each. ${kubernetesHelp}`;
+The deletion of a Kubernetes object is one entry, with what it took along. To undo a prune or "helm uninstall", select its period with --all --deleted. If several objects of one name were deleted, the result has the command for each. For --kubernetes-namespace, that includes the day before its latest deletion. ${kubernetesHelp}`;
   // The examples and the main flags fill the first screen of a terminal with 80 columns and 24 lines.
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
@@ -163,7 +163,7 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
     ...inHelpGroup("KUBERNETES", {
       "kubernetes-namespace": Flags.string({
         description:
-          "Undo the latest deletion of this Kubernetes namespace. If another namespace of that name was deleted in the day before, write nothing and print the command for each. If the cluster has its own --etcd-prefix, also pass that prefix. If Namespace objects are encrypted, also pass the revisions of the deletion as FIRST..LAST.",
+          "Undo the latest deletion of this Kubernetes namespace. If the cluster has its own --etcd-prefix, also pass that prefix. If Namespace objects are encrypted, also pass the revisions of the deletion as FIRST..LAST.",
         helpValue: "<name>",
         exclusive: ["since", "until", "rev", "by", "note", "match", "auth"],
       }),
