@@ -1,7 +1,13 @@
 /** The rules of the policy that need only the versions of one object. docs/operations/undo-kubernetes.md gives their reasons. */
 
 import type { Change } from "../../history/index.ts";
-import { DEFINITIONS, holdsObject, isTransient, type Location } from "../../kubernetes/index.ts";
+import {
+  DEFINITIONS,
+  holdsObject,
+  isTransient,
+  type Location,
+  releaseRecordOf,
+} from "../../kubernetes/index.ts";
 import type { KeyAction, StepRemarks } from "../../plan/index.ts";
 import { isJobExpiry } from "../change-sets/cascades/expired-job.ts";
 import {
@@ -23,8 +29,7 @@ import type { KeyStep } from "../key-rules/planner.ts";
 import type { Doubt } from "./readings.ts";
 
 const doubtRemarks: Record<Doubt["kind"], string> = {
-  rivals:
-    "several objects of its name, or installations of its Helm release, were deleted, and only one can come back",
+  rivals: "several objects of its name were deleted, and only one can come back",
   versions:
     "it is unreadable and was updated just before its removal, so its last versions may be marked for deletion",
 };
@@ -80,6 +85,11 @@ export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit
   const { location, wanted, current, isDeletion } = candidate;
   if (isTransient(location.resource)) return transientVerdictFor(candidate);
   if (wanted?.value === current?.value) return { action: "unchanged" };
+  if (candidate.doubt?.kind === "rivals" && releaseRecordOf(candidate.step.key))
+    return kept(
+      candidate,
+      "several installations of its Helm release were deleted, and only one can come back",
+    );
   if (candidate.doubt !== undefined) return kept(candidate, doubtRemarks[candidate.doubt.kind]);
   if (isDerived(location, wanted ?? current) && !(isDeletion && isLive(wanted)) && !isExplicit)
     return { action: "ignored" };

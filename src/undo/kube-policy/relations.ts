@@ -27,6 +27,7 @@ import { allocationsOf, type Surroundings } from "./surroundings.ts";
 import { type Outlook, volumeRemarkFor } from "./volume-remarks.ts";
 
 const NAMED_CLAIMS_MAX = 10;
+const CHOICE_REMARK = "was deleted several times, so you have to choose which deletion to undo";
 
 export interface RelationOptions {
   readonly overwrites?: boolean | undefined;
@@ -137,13 +138,21 @@ export class Relations {
 
   #missingContainer(decision: Decision): string | undefined {
     const { location, current } = decision;
-    const missing = containerKeysOf(location).find((key) => !isLive(this.#stateAfter(key, decision)));
-    // With --etcd-servers-overrides, the namespaces of a resource are in another store.
+    // With --etcd-servers-overrides, the namespaces of a resource are in another store. A container in the plan is in this one.
     const hasNamespaces =
       this.#surroundings.states.get(keyOfNamespace(location.prefix, "default")) !== undefined;
-    if (missing === undefined || isLive(current) || !hasNamespaces) return undefined;
+    const missing = containerKeysOf(location).find(
+      (key) => !isLive(this.#stateAfter(key, decision)) && (hasNamespaces || this.#byKey.has(key)),
+    );
+    if (missing === undefined || isLive(current)) return undefined;
     const { resource, name } = locate(missing) ?? {};
-    return `its ${resource === "namespaces" ? "namespace" : "definition"} ${name} is deleted; undo that deletion first`;
+    const problem = this.#awaitsChoice(missing) ? CHOICE_REMARK : "is deleted; undo that deletion first";
+    return `its ${resource === "namespaces" ? "namespace" : "definition"} ${name} ${problem}`;
+  }
+
+  /** Returns whether an object stays out until the user has chosen among its rivals. */
+  #awaitsChoice(key: ByteString): boolean {
+    return this.#byKey.get(key)?.doubt?.kind === "rivals";
   }
 
   /** kube-apiserver fails every list that has a resource in a version that it does not know. */
@@ -166,11 +175,13 @@ export class Relations {
     const { location, wanted, current } = decision;
     const owners = ownersOf(wanted);
     if (owners.length === 0) return undefined;
-    const living = owners.filter((owner) => {
+    const keysOf = (owner: (typeof owners)[number]): readonly ByteString[] => {
       const chosen = this.#byUid.get(owner.uid);
-      const keys = chosen ? [chosen.step.key] : this.#surroundings.ownerKeysOf(location, owner);
+      return chosen ? [chosen.step.key] : this.#surroundings.ownerKeysOf(location, owner);
+    };
+    const living = owners.filter((owner) => {
       const isStillOwned = isLive(current) && ownersOf(current).some(({ uid }) => uid === owner.uid);
-      return isStillOwned || keys.some((key) => this.#willExist(key, owner.uid, decision));
+      return isStillOwned || keysOf(owner).some((key) => this.#willExist(key, owner.uid, decision));
     });
     const isScaledClaim =
       location.resource === "persistentvolumeclaims" &&
@@ -179,7 +190,9 @@ export class Relations {
     if (living.length === 0 && isScaledClaim)
       return `its StatefulSet was scaled down; ${periodAdvice(decision)}`;
     if (living.length === 0)
-      return "its owner is deleted or has another UID, so the garbage collector would delete it";
+      return owners.flatMap(keysOf).some((key) => this.#awaitsChoice(key))
+        ? `its owner ${CHOICE_REMARK}`
+        : "its owner is deleted or has another UID, so the garbage collector would delete it";
     const isCleanup =
       isDerived(location, wanted) && !this.hasDeletedOwner(decision) && !this.#options.isExplicit;
     return isCleanup ? "its owner was not deleted, so this counts as routine cleanup" : undefined;

@@ -105,6 +105,44 @@ describe("An undo of two deleted objects of one name", () => {
         assert.deepEqual([cluster.state(), isComplete], [states[chosen], true]);
       });
 
+  for (const [container, folder] of [
+    ["namespaces/a", "configmaps/a/"],
+    [DEFINITION, "example.com/proxies/shop/"],
+  ])
+    for (const chosen of [0, 1])
+      it(`keeps the contents of ${container} out without a default namespace, until the command ${chosen + 1} runs`, async () => {
+        const cluster = new Cluster().remove("namespaces/default");
+        const paths = [`${folder}first`, `${folder}second`];
+        for (const path of paths) {
+          cluster.create(container).create(path);
+          if (path === paths[0]) cluster.beginMistake();
+          cluster.mark(container).remove(path).remove(container).wait(60);
+        }
+        const present = () => paths.filter((path) => cluster.valueAt(path));
+        const result = await cluster.undoDeletions();
+        assert.deepEqual(present(), []);
+        assert.match(remarkOf(result, paths[0]), /was deleted several times/);
+        await follow(cluster, result, chosen);
+        assert.deepEqual(present(), [paths[chosen]]);
+      });
+
+  it("tells the dependents of both owners that they wait for the choice", async () => {
+    const type = { apiVersion: "apps/v1", kind: "Deployment" };
+    const cluster = new Cluster()
+      .create(WEB, type)
+      .createOwned(SETTINGS, WEB)
+      .beginMistake()
+      .remove(WEB, SETTINGS);
+    const result = await cluster
+      .create(WEB, type)
+      .createOwned(SECRET, WEB)
+      .remove(WEB, SECRET)
+      .undoDeletions();
+    for (const path of [SETTINGS, SECRET])
+      assert.match(remarkOf(result, path), /^its owner was deleted several/);
+    assert.doesNotMatch(remarkOf(result, WEB), /Helm/);
+  });
+
   it("separates the readings of names whose deletions are interleaved", async () => {
     const cluster = new Cluster().create(CLAIM).create(WEB).beginMistake();
     cluster.remove(CLAIM).create(CLAIM).mark(WEB).remove(CLAIM, WEB).create(WEB).remove(WEB);
