@@ -39,18 +39,25 @@ export async function main(
 ): Promise<number> {
   if (options.batchFlags !== undefined) enterBatch(options.batchFlags);
   if (!isHeeded("SIGHUP")) process.on("SIGHUP", () => {});
-  // oclif installs a listener that throws stdout errors as uncaught exceptions, which would bypass the error
-  // report.
+  // As it loads, oclif installs a listener that throws the errors of stdout, which would bypass the error report.
+  await import("./base-command.ts");
   process.stdout.removeAllListeners("error");
   // A failed write must not crash the process. Errors on stdout are handled by the running command; errors on
   // stderr cannot be reported.
   process.stdout.on("error", recordStdoutError);
   process.stderr.on("error", () => undefined);
+  process.once("beforeExit", failAsStuck);
   const code = await Promise.race([runLine(argv, options, commands), uncaughtException(argv)]);
+  process.off("beforeExit", failAsStuck);
   if (options.isWorker) return code;
   const signal = signalOf(code);
   if (signal !== undefined && signal !== "SIGINT") process.once("exit", () => exitWithSignal(signal));
   return code;
+}
+
+/** Node exits with 0 once it has nothing to wait for, even if the command has not finished. */
+function failAsStuck(): never {
+  throw new Error("the command waits for something that can no longer happen");
 }
 
 function signalOf(code: number): NodeJS.Signals | undefined {

@@ -77,6 +77,16 @@ describe("CLI commands against a single server", function () {
     assert.match(stderr, /^Error: cannot write to stdout: ENOSPC.*\nTry: .*\n$/);
   });
 
+  it("fails in every format if a large output cannot be written", async () => {
+    await text(["put", "full/large", "x".repeat(100_000)]);
+    const formats = ["simple", "json", "jsonl", "yaml"].map((format) => `get full/ --prefix -o ${format}`);
+    for (const line of ["get full/large", "export full/", ...formats]) {
+      const { exitCode, stderr } = await shell(`metastore ${line} > /dev/full`, env);
+      assert.equal(exitCode, 1, line);
+      assert.match(stderr, /cannot write to stdout: ENOSPC/, line);
+    }
+  });
+
   it("waits for the end of a slow stdin and stores every byte", async () => {
     assert.equal((await shell("(sleep 1; echo v) | metastore put slow -", env)).exitCode, 0);
     assert.equal(await text(["get", "slow"]), "v\n");
