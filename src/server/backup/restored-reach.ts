@@ -12,9 +12,9 @@ import type { MemberPaths } from "../storage/index.ts";
 import type { BackupReader } from "./reader.ts";
 
 export interface RestoredReach {
-  /** The oldest revision after which no change is missing. */
+  /** The revision of the oldest change from which on every change can be undone. */
   readonly revision: number;
-  /** The time from which on no change is missing, if it is known. */
+  /** The commit time of that change, if it is known. */
   readonly timeMs: number | undefined;
 }
 
@@ -31,15 +31,14 @@ export async function restoredReachOf(
   if (history === undefined && !keepsRevisions) return undefined;
   const commitTimes = new CommitTimes(meta);
   commitTimes.restore(toBytes(meta.commitTimes ?? EMPTY));
-  let reach = {
-    revision: Math.max(FIRST_REVISION, meta.compactRevision),
-    timeMs: commitTimes.earliestTimeMs,
-  };
+  // The change at the compact revision has lost its previous value.
+  const revision = Math.max(FIRST_REVISION, meta.compactRevision) + 1;
+  let reach: RestoredReach = { revision, timeMs: commitTimes.timeOf(revision) };
   const newestFirst = (await readRestoredFiles(fs, paths)).sort((left, right) => right.to - left.to);
   for (const { from, to, timeMsMin } of newestFirst)
-    if (from <= reach.revision && reach.revision <= to)
-      reach = { revision: Math.max(FIRST_REVISION, from - 1), timeMs: timeMsMin || reach.timeMs };
-  return reach.revision < meta.currentRevision ? reach : undefined;
+    if (from < reach.revision && reach.revision <= to + 1)
+      reach = { revision: Math.max(FIRST_REVISION + 1, from), timeMs: timeMsMin || reach.timeMs };
+  return reach.revision <= meta.currentRevision ? reach : undefined;
 }
 
 /** Returns the summaries of the change files that the restore has unpacked. One that cannot be read becomes a gap. */

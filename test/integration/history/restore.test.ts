@@ -155,10 +155,13 @@ describe("The history after a restore", function () {
       for (const each of [later, again]) {
         assert.match(
           await restoring(each),
-          new RegExp(`\nUndo reaches back to revision ${revision}, from .* ago\n.*An archive`),
+          new RegExp(`\nUndo reaches back to revision ${revision + 1}, from .* ago\n.*An archive`),
         );
         const words = ["snapshot", "restore", each, `--data-dir=${join(temporaryFolder(), "data")}`];
-        assert.equal(JSON.parse((await run(words, { isJson: true })).stdout).undoReach.revision, revision);
+        assert.equal(
+          JSON.parse((await run(words, { isJson: true })).stdout).undoReach.revision,
+          revision + 1,
+        );
       }
       const third = await restore(again);
       assert.equal((await run(["undo", `${revision}`, "--yes", ...third.connection])).exitCode, 8);
