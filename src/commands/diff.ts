@@ -115,7 +115,7 @@ export default class Diff extends ConnectedCommand {
     out.remark(
       `${counts.added} added, ${counts.changed} changed, ${counts.removed} removed · rev ${from}..${to}`,
     );
-    erased.assertNone(out, "diff");
+    erased.assertNone(out, "the diff is incomplete");
   }
 
   protected override async dispose(): Promise<void> {

@@ -161,6 +161,10 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     let count = 0;
     let leased = 0;
     const erased = new ErasedKeys();
+    const assertComplete = (advice?: string): void =>
+      count === 0
+        ? erased.assertNone(out, "the export has no keys, so no file was written")
+        : erased.assertNone(out, "the export is incomplete", advice);
     await withProgress(out, "exporting", async (progress) => {
       progress.total = source.count;
       async function* pages(): AsyncGenerator<readonly KeyMessage[]> {
@@ -176,7 +180,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
           if (!(isStdout && out.isTerminal)) progress.advance(page.length);
         }
         // This leaves the directory with its mark of an unfinished export.
-        if (flags.dir !== undefined) erased.assertNone(out, "export");
+        if (flags.dir !== undefined) assertComplete();
       }
       // A backup has a page for each key, and no server to wait for.
       const kvs = snapshot !== undefined || (isStdout && out.isTerminal) ? pages() : readAhead(pages());
@@ -188,12 +192,12 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
       const chunks = listText(kvs, layout);
       return file === undefined ? exportToStdout(out, chunks, formatName) : replaceFile(file, chunks);
     });
-    if (count === 0) erased.assertNone(out, "export");
+    if (count === 0) assertComplete();
     if (count === 0) throw nothingToExport(prefix, filter, leased, snapshot);
     if (leased > 0) out.notice(`Left out ${countText(leased, "key")} with a lease; ${LEASE_HINT}.`);
     if (out.isJson && !isStdout)
       await out.json({ revision: point.revision, count, ...(leased > 0 && { leased }), ...erased.fields });
-    erased.assertNone(out, "export");
+    assertComplete("to import the other keys, add --partial to the import");
     out.remark(`exported ${countText(count, "key")} · rev ${point.revision}`);
   }
 

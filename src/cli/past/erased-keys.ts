@@ -41,10 +41,11 @@ export class ErasedKeys {
 
   /**
    * Names the keys. Call it after the rest of the result has been written.
-   * @param result - What has left them out, such as "diff".
+   * @param outcome - What has become of the result, such as "the diff is incomplete".
+   * @param advice - How to use the rest of the result.
    * @throws CommandError (exit code 6) if there is such a key.
    */
-  assertNone(out: Output, result: string): void {
+  assertNone(out: Output, outcome: string, advice?: string): void {
     const [first] = this.#keys;
     if (first === undefined) return;
     const named = this.#keys.slice(0, NAMED_KEYS_MAX).map((key) => quotedKey(key));
@@ -55,8 +56,8 @@ export class ErasedKeys {
     throw new CommandError(
       "CONDITION_FAILED",
       exitCode.conditionFailed,
-      `the ${result} is incomplete; it leaves out ${subject} "compact --forget" has erased: ${names}`,
-      `"${commandText("history", "KEY")}" shows who changed a key, and the values that are kept`,
+      `${outcome}; it leaves out ${subject} "compact --forget" has erased: ${names}`,
+      `"${commandText("history", "KEY")}" shows who changed a key, and the values that are kept${advice ? `; ${advice}` : ""}`,
     );
   }
 }

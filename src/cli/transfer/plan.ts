@@ -143,8 +143,8 @@ function takeoverOf({ message: { key, value }, revision }: KeyValue, origin: Inp
 function assertUsable(input: SortedInput, { prunes, acceptsPartial, acceptsEmpty }: ImportOptions): void {
   if (input.isPartial && (prunes || !acceptsPartial)) {
     throw new UsageError(
-      "the input is incomplete: it looks like a truncated export, or a listing of only a part of its range of keys",
-      "check that the command that produced the input succeeded; if you filtered or limited it on purpose, use --partial without --prune; nothing was written",
+      "the input is incomplete: it is an export that was truncated or has left out an erased value, or a listing of only a part of its range of keys",
+      "check that the command that produced the input succeeded; to import the keys that it has, use --partial without --prune; nothing was written",
     );
   }
   if (input.count > 0 || (acceptsEmpty && input.hasContainer)) return;

@@ -91,6 +91,16 @@ describe("compact --forget --match", function () {
     assert.match(await run(`diff app/token --rev ${leaked - 1}..${leaked} --keys`), /^$/);
   });
 
+  it("says how to import an export that lacks an erased value, or that it has written no file", async () => {
+    await erase("app/password", "app/token");
+    const folder = temporaryFolder();
+    const file = join(folder, "export.jsonl");
+    assert.match(await run(`export app/pass --rev ${leaked} --file ${file}`, 6), /no file was written/);
+    assert.deepEqual(readdirSync(folder), []);
+    assert.match(await run(`export app/ --rev ${leaked} --file ${file}`, 6), /--partial/);
+    assert.match(await run(`import ${file} --dry-run`, 2), /has left out an erased value/);
+  });
+
   it("rolls the other keys back, and neither writes nor deletes an erased one", async () => {
     await client.put("app/password", "");
     await erase("app/password", "app/token");

@@ -91,7 +91,7 @@ function startDirectory(root: string, point: ExportPoint | undefined): void {
   }
   const write = (name: string, text: string) =>
     fs.writeFileSync(join(root, name), `${text}\n`, { flag: "wx" });
-  write(INCOMPLETE, "The export into this directory has not finished.");
+  write(INCOMPLETE, "The export into this directory has not finished, or has left out an erased value.");
   if (point !== undefined) write(SOURCE, toSourceToken(point));
 }
 
@@ -175,7 +175,11 @@ export async function readDirectory(root: string, sink: EntrySink): Promise<void
       if (isSkipped(name) || name === SOURCE) continue;
       const origin = path.toString();
       if (name === INCOMPLETE)
-        throw inputError(origin, "this file marks an export that did not finish", "export the keys again");
+        throw inputError(
+          origin,
+          "this file marks an export that did not finish, or that left out an erased value",
+          "export the keys again; to import the keys that the directory has, delete this file and do not use --prune",
+        );
       const own = name === OWN_VALUE ? levels : [...levels, fromFileName(name)];
       const key = keyOf(own);
       const stats = fs.lstatSync(path);
