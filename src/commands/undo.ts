@@ -366,6 +366,12 @@ function assertSelective({ since, authors, note }: Filter): void {
 
 function assertCanPick(filter: Filter, yes: boolean): void {
   if (!yes && canPrompt()) return;
+  const cutId = filter.prefixes?.find((prefix) => /^op\d+-[\da-z]{0,9}$/.test(prefix));
+  if (cutId !== undefined)
+    throw new UsageError(
+      `${cutId} looks like an incomplete ID`,
+      `"${commandText("log")}" prints the whole IDs; for a prefix of keys, run "${commandText(...commandFor(filter, "log"))}"`,
+    );
   const all =
     (filter.since ?? filter.authors ?? filter.note) === undefined
       ? ""

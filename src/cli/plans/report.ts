@@ -89,7 +89,7 @@ export function countsText(counts: Counts): string {
     `${create} created, ${overwrite} overwritten, ${deleted} deleted, ${unchanged} unchanged`,
     leased && `${leased} skipped (lease)`,
     conflict && `${conflict} skipped (conflict)`,
-    counts.kept && `${counts.kept} kept (cannot be undone)`,
+    counts.kept && `${counts.kept} kept (not undone)`,
     unknown && `${unknown} unknown`,
     pending && `${pending} not written yet`,
   ]

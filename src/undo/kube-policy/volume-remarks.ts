@@ -70,19 +70,21 @@ function skippedRemarkFor(
   volume: State | undefined,
 ): string | undefined {
   const name = textAt(wanted, "spec.volumeName");
+  // Each rival has its own volume, and none of them is the old one.
+  const subject = `${doubt === undefined ? "its old" : "the"} volume ${name}`;
   const holder = textAt(volume, "spec.claimRef.uid");
   const isHeld = isLive(current) && !isOwnedByPod(current) && holder === uidOf(current);
   if (isHeld || (volume === undefined && uidOf(current) === uidOf(wanted))) return undefined;
-  if (volume === undefined) return `its old volume ${name} is gone`;
+  if (volume === undefined) return `${subject} is gone`;
   if (holder !== uidOf(wanted) && holder !== "" && holder !== uidOf(current))
-    return `its old volume ${name} belongs to the claim ${textAt(volume, "spec.claimRef.name")}`;
+    return `${subject} belongs to the claim ${textAt(volume, "spec.claimRef.name")}`;
   if (isBeingErased(volume))
-    return `its old volume ${name} is Released with the reclaim policy Delete, so its data is being erased`;
+    return `${subject} is Released with the reclaim policy Delete, so its data is being erased`;
   if (erasesOnRelease(volume) && holder !== "") return dangerRemark(name);
   // The status of a volume that the plan restores is out of date.
   const phase = holder === "" ? "Available" : holder === uidOf(current) ? "Bound" : "Released";
   const policy = textAt(volume, "spec.persistentVolumeReclaimPolicy");
-  const state = `its old volume ${name} is ${isLive(volume) ? phase : "Terminating"} with the reclaim policy ${policy}`;
+  const state = `${subject} is ${isLive(volume) ? phase : "Terminating"} with the reclaim policy ${policy}`;
   // The command of a reading restores the claim, which then gets its volume back by itself.
   return doubt === undefined ? `${state}; to use its data, bind it to a claim again` : state;
 }
