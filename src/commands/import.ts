@@ -89,7 +89,7 @@ A file can be UTF-8, or UTF-16 with a byte order mark, and has no size limit. On
 
 If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. If the cluster was since created again, or restored to an earlier state, every existing key that differs is a conflict. To restore an old export on purpose, use --force. From export --snapshot, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
 
-A directory can be imported after every commit. With --dir, a key is a conflict if its last write was not an import --dir, unless the directory was exported after that write. Once its file has the same value, the import takes the key over by writing that value again. A new file is a conflict only if the history shows that something else has deleted its key. etcd does not record what has written a key, so there a second change to a key needs --force.
+A directory can be imported after every commit. With --dir, a key is a conflict if its last write was not an import --dir, unless the key was exported into the directory after that write. Once its file has the same value, the import takes the key over by writing that value again. A new file is a conflict only if the history shows that something else has deleted its key. etcd does not record what has written a key, so there a second change to a key needs --force.
 
 --match and --exclude apply to the whole names of the keys in the store. A key that they leave out is never written, pruned or counted. --prune also keeps the keys that the patterns of an export have left out.
 

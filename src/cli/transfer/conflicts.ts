@@ -55,15 +55,17 @@ export function exportJudge(
   };
 }
 
-/** Protects every write other than those of `import --dir`, unless the directory was exported after it. */
+/** Protects every write other than those of `import --dir`, unless its key was exported into the directory after it. */
 export function directoryJudge(
   lastWrites: LastWrites,
+  input: SortedInput,
   relationTo: RelationTo,
   {
     overridesConflicts = false,
     takesOver = false,
   }: { readonly overridesConflicts?: boolean; readonly takesOver?: boolean },
 ): Judge {
+  const isInExport = input.exportTest();
   const verdictOn = ({ source }: ComparedKey, last: LastWrite | undefined): Verdict => {
     if (last === undefined || last.isDirectoryImport) return {};
     const wasExported = relationTo(source) === "continued" && last.revision <= source.exportRevision!;
@@ -75,7 +77,8 @@ export function directoryJudge(
     const existing = overridesConflicts && !takesOver ? [] : batch.flatMap(({ current }) => current ?? []);
     const puts = await lastWrites.putsOf(existing);
     const verdicts: Verdict[] = [];
-    for (const each of batch) {
+    for (const compared of batch) {
+      const each = isInExport(compared.key) ? compared : { ...compared, source: {} };
       if (each.current !== undefined) verdicts.push(verdictOn(each, puts.get(each.current)));
       else if (overridesConflicts || isRecovered(each)) verdicts.push({});
       else verdicts.push(verdictOn(each, await lastWrites.deletionOf(each.key)));

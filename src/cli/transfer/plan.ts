@@ -79,7 +79,7 @@ export async function planImport(
     ? () => undefined
     : await relationFinder(client, input, plan.base, options.namespace);
   const judge = options.isDirectory
-    ? directoryJudge(new LastWrites(client, input, plan.base), relationTo, options)
+    ? directoryJudge(new LastWrites(client, input, plan.base), input, relationTo, options)
     : exportJudge(client, input, plan.base, relationTo);
   const knownLeases = new Set(["0"]);
   let leasesDropped = 0;

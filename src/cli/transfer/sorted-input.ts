@@ -12,7 +12,7 @@ import {
   type SpillFile,
 } from "../plans/index.ts";
 import type { Entry, EntrySink } from "./formats/entry.ts";
-import { omissionTestOf, type PlacedFilter } from "./formats/placed-filter.ts";
+import { exportTestOf, omissionTestOf, type PlacedFilter } from "./formats/placed-filter.ts";
 import { isBackup, type Source } from "./formats/source.ts";
 
 /**
@@ -102,6 +102,11 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
     const filters = [...this.#filters.values(), ...(this.source?.filter ? [this.source.filter] : [])];
     const omissionTests = filters.map(omissionTestOf);
     return (key) => this.#selection.has(key) && !omissionTests.some((isOmitted) => isOmitted(key));
+  }
+
+  /** Returns a test for whether the revision of a directory's export applies to a key. */
+  exportTest(): (key: ByteString) => boolean {
+    return exportTestOf([...this.#filters.values()]);
   }
 
   /** The oldest export of each cluster and timeline in the input. */

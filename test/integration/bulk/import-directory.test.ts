@@ -90,6 +90,33 @@ describe("metastore import --dir", function () {
     assert.deepEqual(await stored(), { timeout: "9s", old: "2", other: "hotfix" });
   });
 
+  it("trusts an export only for the prefix that it has covered", async () => {
+    const source = under;
+    await put({ "stg/a": "1", "prd/a": "hotfix", "prd/only": "1" });
+    const parent = temporaryFolder();
+    const folder = join(parent, "stg");
+    await run(["export", `${source}stg/`, `--dir=${folder}`]);
+    under = `${source}prd/`;
+    await sync(folder, [], 6);
+    under = source;
+    await sync(checkout({ "stg/a": "2" }, parent), [], 6);
+    assert.deepEqual(await stored(), { "stg/a": "2", "prd/a": "hotfix", "prd/only": "1" });
+  });
+
+  it("trusts an export only for the keys that its patterns have selected", async () => {
+    await put({ a: "1", password: "real" });
+    const folder = await exported("--exclude=*/password");
+    await sync(checkout({ a: "2", password: "changeme" }, folder), [], 6);
+    assert.deepEqual(await stored(), { a: "2", password: "real" });
+  });
+
+  it("trusts an export of an earlier release, whose token has no prefix", async () => {
+    await put({ a: "1", old: "1" });
+    const token = /source: (\w+)/.exec((await run(["export", under, "--format=yaml"])).stdout)![1]!;
+    await sync({ "%source": token, a: "2" });
+    assert.deepEqual(await stored(), { a: "2" });
+  });
+
   it("changes, prunes and adds again what it has written, whatever the note is", async () => {
     await sync({ a: "1", b: "1" }, ["-m", "commit 1"]);
     await sync({ a: "2" }, ["-m", "commit 2"]);

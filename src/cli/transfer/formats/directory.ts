@@ -7,7 +7,7 @@ import { isUtf8 } from "node:buffer";
 import * as fs from "node:fs";
 import { basename, dirname, join, sep } from "node:path";
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
-import { type ByteString, toBytes, toUtf8 } from "../../../lib/bytes.ts";
+import { type ByteString, fromBytes, toBytes, toUtf8 } from "../../../lib/bytes.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { flagText } from "../../../lib/text/command-text.ts";
 import { quotedKey } from "../../framework/output/escape.ts";
@@ -15,7 +15,7 @@ import { inputError } from "../../plans/index.ts";
 import type { ExportedKey } from "./entry.ts";
 import { assertEntrySize, type EntrySink, type FormatTraits, readSource, unrepresentable } from "./entry.ts";
 import { placedUnder } from "./placed-filter.ts";
-import { type ExportPoint, type Source, toSourceToken } from "./source.ts";
+import { type ExportFilter, type ExportPoint, type Source, toSourceToken } from "./source.ts";
 
 export const directoryTraits: FormatTraits = { recordsLeases: false };
 
@@ -56,7 +56,7 @@ export async function writeDirectory(
   assertWholeLevels(prefix);
   let created: readonly string[] | undefined;
   for await (const { key, value } of kvs) {
-    if (created === undefined) startDirectory(root, point);
+    if (created === undefined) startDirectory(root, prefix, point);
     const names = key.toString("latin1", prefix.length).split("/").map(toFileName);
     try {
       let path = root;
@@ -83,7 +83,7 @@ export async function writeDirectory(
   if (created !== undefined) fs.unlinkSync(join(root, INCOMPLETE));
 }
 
-function startDirectory(root: string, point: ExportPoint | undefined): void {
+function startDirectory(root: string, prefix: Buffer, point: ExportPoint | undefined): void {
   fs.mkdirSync(root, { recursive: true, mode: 0o700 });
   // In an empty directory, no symbolic link can redirect a write, and no stale file can pass for a key.
   if (fs.readdirSync(root).some((name) => !systemName.test(name))) {
@@ -92,7 +92,13 @@ function startDirectory(root: string, point: ExportPoint | undefined): void {
   const write = (name: string, text: string) =>
     fs.writeFileSync(join(root, name), `${text}\n`, { flag: "wx" });
   write(INCOMPLETE, "The export into this directory has not finished, or has left out an erased value.");
-  if (point !== undefined) write(SOURCE, toSourceToken(point));
+  // The revision exempts keys from conflicts, so the import must know which keys were exported.
+  if (point !== undefined)
+    write(SOURCE, toSourceToken({ ...point, filter: point.filter ?? allUnder(prefix) }));
+}
+
+function allUnder(prefix: Buffer): ExportFilter {
+  return { prefix: fromBytes(prefix), match: [], exclude: [] };
 }
 
 /**
@@ -156,10 +162,10 @@ export async function readDirectory(root: string, sink: EntrySink): Promise<void
     exported: readonly string[],
     imported: readonly string[],
   ): Source => {
-    if (filter !== undefined) {
-      const prefix = (filter.prefix + [...exported, ""].join("/")) as ByteString;
-      sink.addFilter?.(placedUnder(filter, keyOf([...imported, ""]), prefix));
-    }
+    const importedPrefix = keyOf([...imported, ""]);
+    const prefix = filter && ((filter.prefix + [...exported, ""].join("/")) as ByteString);
+    // The token of an earlier release has no prefix, and is taken for an export of the imported one.
+    sink.addFilter?.(placedUnder(filter ?? allUnder(importedPrefix), importedPrefix, prefix));
     return source;
   };
   // Names are read as Latin-1 and paths are passed as bytes, because a file name need not be UTF-8.

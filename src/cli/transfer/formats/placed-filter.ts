@@ -31,3 +31,14 @@ export function omissionTestOf({
     key.startsWith(importedPrefix) &&
     !selected.has((prefix + key.slice(importedPrefix.length)) as ByteString);
 }
+
+/** Returns a test for whether the exports in a directory have read an imported key, or its absence, under the same name. */
+export function exportTestOf(filters: readonly PlacedFilter[]): (key: ByteString) => boolean {
+  const folders = filters.map((filter) => ({ ...filter, isOmitted: omissionTestOf(filter) }));
+  return (key) => {
+    const above = folders.filter(({ importedPrefix = "" }) => key.startsWith(importedPrefix));
+    return (
+      above.length > 0 && above.every((each) => each.importedPrefix === each.prefix && !each.isOmitted(key))
+    );
+  };
+}

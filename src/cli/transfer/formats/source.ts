@@ -12,7 +12,10 @@ import { hexId } from "../../../lib/text/format.ts";
 import type { TimelinePoint } from "../../../lib/timeline.ts";
 import { upgradeTokenFields } from "../../../migrations/tools/source-token.ts";
 
-/** The `--match` and `--exclude` of an export. A key that they leave out says nothing about the store by its absence. */
+/**
+ * The `--match` and `--exclude` of an export. A key that they leave out says nothing about the store by its absence. A directory
+ * records its filter even without patterns, for the prefix.
+ */
 export interface ExportFilter {
   /** The prefix that was exported. The names in an env file, a properties file or a directory lack it. */
   readonly prefix: ByteString;
@@ -100,8 +103,8 @@ const lettersOfByte = [...LETTERS].flatMap((high) => [...LETTERS].map((low) => h
  * The number of the latest layout of a token. In every format, a token starts with its number and two underscores, and ends with the checksum.
  *
  * Format 1 has the cluster, the timeline and the revision, and for one key also its revision and hash. Format 2 has the {@link Omissions}
- * after the export's revision: a number of fields, and that many fields with the bytes of their JSON. An export without omissions
- * has format 1, so that earlier releases reject only the exports that they would misread.
+ * after the export's revision: a number of fields, and that many fields with the bytes of their JSON. An export without a filter or
+ * another omission has format 1, which earlier releases can read.
  */
 export const TOKEN_FORMAT = 2;
 
