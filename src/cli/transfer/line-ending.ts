@@ -4,7 +4,8 @@ import { toBytes } from "../../lib/bytes.ts";
 import type { Plan } from "../../plan/index.ts";
 import { quotedKey } from "../framework/output/escape.ts";
 
-const REMARK = "ends with a line ending, which an editor may have added";
+const ENDING = "a line ending, which an editor may have added";
+const REMARK = `ends with ${ENDING}`;
 
 /** Maximum number of keys that the warning names. */
 const NAMED_KEYS_MAX = 5;
@@ -27,5 +28,6 @@ export function lineEndingWarning(plan: Plan): string | undefined {
     if (remark === REMARK && count++ < NAMED_KEYS_MAX) names.push(quotedKey(toBytes(key)));
   if (count === 0) return undefined;
   const more = count > names.length ? ` and ${count - names.length} more` : "";
-  return `the file of ${names.join(", ")}${more} ${REMARK}. It is a part of the value.`;
+  const [files, end] = count === 1 ? ["file", "ends"] : ["files", "end"];
+  return `the ${files} of ${names.join(", ")}${more} ${end} with ${ENDING}. It is a part of the value.`;
 }

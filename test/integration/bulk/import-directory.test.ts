@@ -197,7 +197,10 @@ describe("metastore import --dir", function () {
       changes.filter(({ remark }) => /line ending/.test(remark)).map(({ key }) => key),
       [`${under}added`, `${under}line`],
     );
-    assert.match((await sync(files)).stderr, /Warning: .*added", .*line" ends with a line ending/);
+    assert.match(
+      (await sync(files)).stderr,
+      /Warning: the files of .*added", .*line" end with a line ending/,
+    );
     assert.deepEqual(await stored(), files);
   });
 
