@@ -80,7 +80,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     format: Flags.option({
       options: textFormats,
       description:
-        "Format of the export. Default: chosen by the extension of --file, or by the flag --output (not its variables) when writing to stdout; otherwise jsonl.",
+        "Format of the export. Default: chosen by the extension of --file or a name such as .env.production, or by the flag --output (not its variables) when writing to stdout; otherwise jsonl.",
     })(),
     file: Flags.string({
       char: "f",

@@ -23,7 +23,15 @@ export async function replaceFile(path: string, chunks: AsyncIterable<string>): 
     throw new UsageError(`${path} is not a regular file`, "omit --file to write to stdout, or use --dir");
   const target = await destinationOf(path);
   const partial = `${target}.${secretBytes(4).toString("hex")}.partial`;
-  const file = await open(partial, "wx", 0o600);
+  const file = await open(partial, "wx", 0o600).catch((error: NodeJS.ErrnoException) => {
+    if (!["EACCES", "EPERM", "EROFS"].includes(error.code!)) throw error;
+    throw new CommandError(
+      "OUTPUT",
+      exitCode.runtime,
+      `cannot write ${path}: the directory ${dirname(target)} is not writable (${error.code})`,
+      "--file needs a temporary file there to write atomically; make the directory writable, or omit --file and redirect stdout",
+    );
+  });
   // A signal ends the process without waiting for this function.
   const remove = (): void => rmSync(partial, { force: true });
   process.prependOnceListener("exit", remove);

@@ -135,6 +135,21 @@ describe("metastore export", function () {
     assert.deepEqual([fs.statSync(path).mode & 0o777, fs.readdirSync(folder)], [0o644, ["app.env"]]);
   });
 
+  it("takes a name such as .env.production for the env format, unless its extension is another format", async () => {
+    const render = (name: string) => run(`metastore export app/db/ --plain --file ${name} && cat ${name}`);
+    assert.equal(await render(".env.production"), "HOST=db1\n");
+    assert.deepEqual(JSON.parse(await render(".env.json")), { "app/db/host": "db1" });
+  });
+
+  it("names the directory if only the file is writable", async () => {
+    // Root ignores the mode of a directory unless it gives up that capability.
+    const asUser = process.getuid?.() === 0 ? "setpriv --bounding-set=-dac_override" : "";
+    const command = `export -f metastore; ${asUser} bash -c 'metastore export app/ --plain --file etc/app.env'`;
+    const stderr = await run(`mkdir etc; echo A=1 >etc/app.env; chmod 555 etc; ${command}`, 1);
+    fs.chmodSync(join(folder, "etc"), 0o700);
+    assert.match(stderr, /cannot write etc\/app.env: the directory etc is not writable.*\n.*redirect stdout/);
+  });
+
   it("keeps the owner and the group of a file", async function () {
     skipIf(this, process.getuid?.() !== 0 && "only root can give a file to another user");
     await run("echo A=1 >app.env; chown 1234:5678 app.env; metastore export app/ --plain --file app.env");

@@ -19,10 +19,11 @@ export async function loadFormat(name: TextFormat): Promise<Format> {
   return name === "jsonl" ? jsonLines : jsonObject;
 }
 
-/** Returns the format that a file's extension stands for, if any. */
+/** Returns the format that a file's extension stands for, or else a name such as `.env.production`. */
 export function formatOfFile(path: string): TextFormat | undefined {
   const extension = /\.(\w+)$/.exec(basename(path))?.[1]?.toLowerCase();
-  return extension === "yml" ? "yaml" : textFormats.find((name) => name === extension);
+  const format = extension === "yml" ? "yaml" : textFormats.find((name) => name === extension);
+  return format ?? (basename(path).startsWith(".env.") ? "env" : undefined);
 }
 
 /**
