@@ -5,6 +5,7 @@ import * as fs from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 import type { EntrySink } from "../../../src/cli/transfer/formats/entry.ts";
+import type { PlacedFilter } from "../../../src/cli/transfer/formats/placed-filter.ts";
 import { readDirectory, readEntries, textFormats } from "../../../src/cli/transfer/index.ts";
 import { allKeys, connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
@@ -77,13 +78,16 @@ describe("metastore export", function () {
       await run(`metastore export app/ --match 'app/DB*' --match 'é*' --exclude '*PASSWORD' ${destination}`);
       const entries: Parameters<EntrySink["add"]>[0][] = [];
       const add = entries.push.bind(entries);
-      const sink: EntrySink = { prefix: Buffer.from("app/"), isPartial: false, warnings: [], add };
+      const filters: PlacedFilter[] = [];
+      const addFilter = filters.push.bind(filters);
+      const sink: EntrySink = { prefix: Buffer.from("app/"), isPartial: false, warnings: [], add, addFilter };
       const path = join(folder, "out");
       await (format === "dir"
         ? readDirectory(path, sink)
         : readEntries(fs.createReadStream(path), format, sink));
+      const { prefix, match, exclude } = (entries[0]?.filter ?? sink.source?.filter ?? filters[0])!;
       assert.deepEqual(
-        entries.map(({ key, filter }) => [String(key), filter ?? sink.source?.filter]),
+        entries.map(({ key }) => [String(key), { prefix, match, exclude }]),
         [["app/DB_HOST", { prefix: "app/", match: ["app/DB*", "\xc3\xa9*"], exclude: ["*PASSWORD"] }]],
       );
     });
