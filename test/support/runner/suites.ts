@@ -79,7 +79,7 @@ export const suites = {
   commands: {
     summary:
       "The built CLI, server and package, the guides' commands, and one row of the configuration matrix",
-    ...tests(/(integration|e2e\/docs|e2e\/matrix)\/.*(?<!\.slow)/, { jobs: 3 }),
+    ...tests(/(integration|e2e\/docs|e2e\/matrix)\/.*(?<!\.slow)|e2e\/cluster\/configuration/, { jobs: 3 }),
     needs: [
       ...ETCD,
       "root",

@@ -96,7 +96,13 @@ describe("questionFor", () => {
   it("names every kept object, and gives their common reason once", async () => {
     const names = [..."abcdefghij"];
     const kept = names.map(
-      (name) => ({ ...creation(`/registry/secrets/shop/${name}`), action: "kept", remark: "why" }) as Step,
+      (name) =>
+        ({
+          ...creation(`/registry/secrets/shop/${name}`),
+          action: "kept",
+          remark: "why",
+          isLoss: true,
+        }) as Step,
     );
     assert.deepEqual((await questionFor(kept)).details, [
       ...names.map((name) => `kept       Secret shop/${name}`),

@@ -4,7 +4,7 @@ import { commands } from "../../../../../src/program.ts";
 
 /** The commands and topics that never put or delete a key on their own behalf. */
 const nonWriting = new Set([
-  ...["blame", "diff", "du", "export", "get", "history", "log", "ls", "wait", "watch"],
+  ...["blame", "diff", "du", "export", "get", "history", "log", "ls", "run", "wait", "watch"],
   ...["lease grant", "lease keep-alive", "lease list", "lease show"],
   ...["alarm", "cluster", "compact", "defrag", "doctor", "leader", "member", "quota", "snapshot", "wal"],
   ...["auth", "cert", "role", "user", "completion", "context", "help", "version"],
