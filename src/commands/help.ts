@@ -1,12 +1,7 @@
 /** Implements `metastore help`, which shows the help for a command or lists the exit codes. */
 
 import { Args } from "@oclif/core";
-import {
-  BaseCommand,
-  commandNotFound,
-  exitCodeMeanings,
-  showHelp,
-} from "../cli/framework/index.ts";
+import { BaseCommand, commandNotFound, exitCodeMeanings, showHelp } from "../cli/framework/index.ts";
 
 export default class HelpCommand extends BaseCommand {
   static override summary = "Show help for a command, or list the exit codes.";

@@ -50,9 +50,12 @@ export interface Choice {
 export type Part = Selection & {
   /** The ID, if the part was chosen by one. */
   readonly idText?: string;
-} & /** A period can be limited to a Kubernetes namespace, which its filter does not show. */
-  (
-    | { readonly kind: "period"; readonly namespace?: string }
+} & (
+    | {
+        readonly kind: "period";
+        /** The Kubernetes namespace to which the period is limited, which its filter does not show. */
+        readonly namespace?: string;
+      }
     /** Open revisions reach to the present. */
     | { readonly kind: "revisions"; readonly isSingle: boolean; readonly isOpen: boolean }
     /** An entry of a list. Its check value has proved that none of its changes is missing. */
