@@ -11,6 +11,8 @@ import type { Connected } from "../framework/connected.ts";
  */
 const PAGE_KEYS_MIN = 32;
 const PAGE_KEYS_MAX = 5_000;
+/** The limit for a caller that takes single entries, because it often stops after a screenful. */
+const SHORT_PAGE_KEYS_MAX = 1_000;
 
 /**
  * One item of a directory-like listing: a key, or a prefix such as `app/` that stands for all keys under it.
@@ -72,14 +74,14 @@ export class Hierarchy {
    * @param from - Keys that sort before this one are left out.
    */
   async *entries(from: ByteString = EMPTY): AsyncGenerator<HierarchyEntry> {
-    for await (const page of this.pages(from)) yield* page;
+    for await (const page of this.pages(from, SHORT_PAGE_KEYS_MAX)) yield* page;
   }
 
   /**
    * Yields the entries in pages. If a page of keys ends under a prefix that is shown as one entry, the next request skips the
    * remaining keys under that prefix.
    */
-  async *pages(from: ByteString = EMPTY): AsyncGenerator<HierarchyEntry[]> {
+  async *pages(from: ByteString = EMPTY, keysMax = PAGE_KEYS_MAX): AsyncGenerator<HierarchyEntry[]> {
     const whole = this.#library.prefix(toBytes(this.#levels.prefix));
     const bounds = new PageBounds(whole.key, whole.rangeEnd);
     let start = from > whole.key ? from : whole.key;
@@ -93,7 +95,7 @@ export class Hierarchy {
       if (last !== undefined) {
         yield entries;
         start = last.type === "key" ? keyAfter(last.path) : prefixEnd(last.path);
-        limit = Math.min(PAGE_KEYS_MAX, entries.length * PAGE_KEYS_MIN);
+        limit = Math.min(keysMax, entries.length * PAGE_KEYS_MIN);
       }
       if (!bounds.advance(page, start, last?.type === "prefix")) return;
     }
