@@ -36,10 +36,10 @@ export class Supervisor implements Disposable {
   start(environment: Environment): Promise<CommandExit> {
     this.#job = new Job();
     this.#isTerminating = false;
+    // The command does not wait for the watchdog, which finds the messages in its channel when it has started.
+    this.#watchdog ??= this.#startWatchdog();
     this.#informWatchdog();
     const exit = this.#job.run(this.#command, environment, inputOfCommand());
-    // The command does not wait for the watchdog, which finds the message in its channel when it has started.
-    this.#watchdog ??= this.#startWatchdog();
     this.#informWatchdog();
     return exit;
   }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Config } from "@oclif/core";
 import { complete, splitLine } from "../../../src/cli/framework/completion/index.ts";
-import { loadFullConfig } from "../../../src/cli/framework/dispatch/package-config.ts";
+import { loadFullConfig } from "../../../src/cli/framework/dispatch/full-config.ts";
 import { op } from "../../../src/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { findProgram } from "../../support/harness/index.ts";

@@ -11,12 +11,12 @@ import {
 } from "../support/cli-process.ts";
 
 /** A module hook that makes rocksdb-native unresolvable. */
-const resolve = `export async function resolve(name, context, next) {
+const resolve = `function resolve(name, context, next) {
   if (name === "rocksdb-native") throw new Error("it is not installed");
   return next(name, context);
 }`;
 const moduleOf = (source: string): string => `data:text/javascript,${encodeURIComponent(source)}`;
-const hooks = `import { register } from "node:module"; register(${JSON.stringify(moduleOf(resolve))});`;
+const hooks = `import { registerHooks } from "node:module"; registerHooks({ resolve: ${resolve} });`;
 const env = { NODE_OPTIONS: `--import ${moduleOf(hooks)}` };
 
 describe("metastore serve --storage rocksdb if the rocksdb-native package is not installed", function () {

@@ -88,6 +88,23 @@ describe("entries for users and roles in log and undo", function () {
     assert.ok((await root.auth.userList()).includes("newcomer"));
   });
 
+  it("lists the entries in order among the keys on a terminal, and applies limits and filters", async function () {
+    await root.put("app/a", "1", { note: "first" });
+    await run(`role remove ${role} -m OPS-7`);
+    await root.put("app/b", "1", { note: "second" });
+    await root.auth.userChangePassword(user, "new");
+    const removal = `root removed the role ${role}`;
+    assert.deepEqual(await headlines(this, "log -n 4"), [
+      `root changed the password of ${user}`,
+      "root created app/b",
+      removal,
+      "root created app/a",
+    ]);
+    assert.deepEqual(await headlines(this, "log -n 2 app/"), ["root created app/b", "root created app/a"]);
+    assert.deepEqual(await headlines(this, "log --deleted --by root --since 1h"), [removal]);
+    assert.deepEqual(await headlines(this, "log --by nobody"), []);
+  });
+
   it("lets the user mark either changes to keys or changes to users and roles, and never the setup of root", async function () {
     for (const note of ["one", "two"]) await root.put(`app/${note}`, "marked", { note });
     await root.auth.userRevokeRole(user, role);
@@ -108,23 +125,6 @@ describe("entries for users and roles in log and undo", function () {
     assert.doesNotMatch(output.slice(output.indexOf("Mark them")), /app\/(one|two)/);
     assert.deepEqual(await root.auth.userGet(user), [role]);
     assert.ok(!(await root.auth.userList()).includes("marked"));
-  });
-
-  it("lists the entries in order among the keys on a terminal, and applies limits and filters", async function () {
-    await root.put("app/a", "1", { note: "first" });
-    await run(`role remove ${role} -m OPS-7`);
-    await root.put("app/b", "1", { note: "second" });
-    await root.auth.userChangePassword(user, "new");
-    const removal = `root removed the role ${role}`;
-    assert.deepEqual(await headlines(this, "log -n 4"), [
-      `root changed the password of ${user}`,
-      "root created app/b",
-      removal,
-      "root created app/a",
-    ]);
-    assert.deepEqual(await headlines(this, "log -n 2 app/"), ["root created app/b", "root created app/a"]);
-    assert.deepEqual(await headlines(this, "log --deleted --by root --since 1h"), [removal]);
-    assert.deepEqual(await headlines(this, "log --by nobody"), []);
   });
 
   it("keeps the entries apart from the sets that a script reads, and out of undo --all", async () => {
