@@ -407,6 +407,7 @@ export class Namespace {
     return readPages(this.#scope, "list", range, {
       changeLog: "uncounted",
       pageSize: bulkPageSize,
+      isBulk: true,
       ...options,
     });
   }

@@ -132,7 +132,7 @@ export async function* readPages(
     at,
     limit = Number.POSITIVE_INFINITY,
     ...options
-  }: ListOptions & Pick<PagerOptions, "changeLog" | "acceptsThinned">,
+  }: ListOptions & Pick<PagerOptions, "changeLog" | "acceptsThinned" | "isBulk">,
 ): AsyncGenerator<Page, void> {
   scope = scope.inOneTimeline();
   if (at !== undefined) {

@@ -45,6 +45,8 @@ export interface PagerOptions extends CallOptions {
   /** Reads a compacted revision through the change log. With "uncounted", which is faster, `Page.count` may be -1. */
   readonly changeLog?: "counted" | "uncounted" | undefined;
   readonly acceptsThinned?: boolean | undefined;
+  /** With `changeLog`, this selects the cheaper pairs of `bulkRange`. */
+  readonly isBulk?: boolean | undefined;
   /** The limit to which the timeout doubles while a page of one key times out, in milliseconds. By default it stays. */
   readonly timeoutMsMax?: number;
   /** Receives the error of each page that is requested again after a timeout. */
@@ -81,7 +83,7 @@ export class Pager {
     signal = this.#options.signal,
   ): AsyncGenerator<Page, void> {
     const { clock, kv } = this.#scope;
-    const { keysOnly = false, changeLog, acceptsThinned } = this.#options;
+    const { keysOnly = false, changeLog, acceptsThinned, isBulk } = this.#options;
     let { key, rangeEnd } = toInterval(target);
     const bounds = new PageBounds(key, rangeEnd);
     let limit = this.#firstLimit;
@@ -98,7 +100,7 @@ export class Pager {
             : readRangeAt(
                 this.#scope,
                 range,
-                { ...options, acceptsThinned },
+                { ...options, acceptsThinned, isBulk },
                 changeLog === "counted" && count === undefined,
               ),
         );

@@ -16,6 +16,8 @@ export interface PastRangeOptions extends CallOptions {
   readonly keysOnly?: boolean;
   /** If true, a thinned version is no error, and the caller has to check `isThinned` of each record. */
   readonly acceptsThinned?: boolean | undefined;
+  /** If true, the pairs are those of `bulkRange`. */
+  readonly isBulk?: boolean | undefined;
 }
 
 /**
@@ -28,9 +30,9 @@ export async function readRangeAt(
   options: PastRangeOptions,
   isCounted = false,
 ): Promise<RangeResult> {
-  const { acceptsThinned, ...rangeOptions } = options;
+  const { acceptsThinned, isBulk, ...rangeOptions } = options;
   try {
-    return await scope.kv.range(target, rangeOptions);
+    return await (isBulk ? scope.kv.bulkRange(target, rangeOptions) : scope.kv.range(target, rangeOptions));
   } catch (error) {
     const isCompacted = error instanceof MetaStoreError && error.etcdCode === "compacted";
     if (!isCompacted || (error as CompactedError).isNewTimeline || options.revision === 0) throw error;
@@ -47,7 +49,7 @@ export async function readRangeAt(
 export async function readPastRange(
   { parts, prefix }: Scope,
   target: KeyTarget,
-  { revision, limit = 0, keysOnly = false, acceptsThinned, ...options }: PastRangeOptions,
+  { revision, limit = 0, keysOnly = false, acceptsThinned, isBulk, ...options }: PastRangeOptions,
   isCounted = false,
 ): Promise<RangeResult> {
   const request = prefix.addTo({ ...toInterval(target), revision, limit, keysOnly, isCounted });
@@ -62,7 +64,12 @@ export async function readPastRange(
   prefix.removeFrom({ kvs: records });
   for (const record of records)
     if (record.isThinned && !keysOnly && !acceptsThinned) throw thinnedError(record);
-  return { header: toHeader(header), kvs: records.map((record) => new KeyValue(record)), more, count };
+  return {
+    header: toHeader(header),
+    kvs: records.map((record) => new KeyValue(record, isBulk)),
+    more,
+    count,
+  };
 }
 
 /** Returns the error for a read that needs a value which the change log has thinned or erased. */

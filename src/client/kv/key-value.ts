@@ -51,11 +51,20 @@ export class KeyValue {
   declare readonly lease: bigint;
   readonly #message: KeyValueMessage;
 
-  /** @internal Wraps a decoded `mvccpb.KeyValue` protobuf message. */
-  constructor(message: KeyValueMessage) {
+  static {
+    Object.defineProperties(KeyValue.prototype, { key: lazyKey, value: lazyValue });
+  }
+
+  /**
+   * @internal Wraps a decoded `mvccpb.KeyValue` protobuf message.
+   * @param isBulk - If true, the pair only inherits the two getters. Defining them takes longer than decoding the message.
+   */
+  constructor(message: KeyValueMessage, isBulk = false) {
     this.#message = message;
-    Object.defineProperty(this, "key", lazyKey);
-    Object.defineProperty(this, "value", lazyValue);
+    if (!isBulk) {
+      Object.defineProperty(this, "key", lazyKey);
+      Object.defineProperty(this, "value", lazyValue);
+    }
     this.createRevision = message.createRevision;
     this.revision = message.modRevision;
     this.version = message.version;

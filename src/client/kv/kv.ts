@@ -75,11 +75,23 @@ export class KvClient {
    * console.log(`${kvs.length} of ${count} keys`);
    * ```
    */
-  async range(target: KeyTarget, options: RangeOptions & CallOptions = {}): Promise<RangeResult> {
+  range(target: KeyTarget, options: RangeOptions & CallOptions = {}): Promise<RangeResult> {
+    return this.#range(target, options, false);
+  }
+
+  /** @internal Does the same as `range`, with cheaper pairs that cannot be spread or compared deeply. */
+  bulkRange(target: KeyTarget, options: RangeOptions & CallOptions): Promise<RangeResult> {
+    return this.#range(target, options, true);
+  }
+
+  async #range(
+    target: KeyTarget,
+    options: RangeOptions & CallOptions,
+    isBulk: boolean,
+  ): Promise<RangeResult> {
     const request = this.#prefix.addTo(toRangeRequest(target, options));
-    return toRangeResult(
-      this.#prefix.removeFrom(await this.#caller.callWithRetries(methods.range, request, options)),
-    );
+    const response = await this.#caller.callWithRetries(methods.range, request, options);
+    return toRangeResult(this.#prefix.removeFrom(response), isBulk);
   }
 
   /**

@@ -84,10 +84,10 @@ export type OperationResult =
       readonly type: "txn";
     } & TxnResult);
 
-export function toRangeResult(response: RangeResponse): RangeResult {
+export function toRangeResult(response: RangeResponse, isBulk = false): RangeResult {
   return {
     header: toHeader(response.header),
-    kvs: response.kvs.map((kv) => new KeyValue(kv)),
+    kvs: response.kvs.map((kv) => new KeyValue(kv, isBulk)),
     more: response.more,
     count: response.count,
   };

@@ -35,6 +35,16 @@ export function createCrc(polynomial: number): Crc {
   };
 }
 
+/** Creates a function that computes the same CRC of a string with one character per byte. It suits short strings. */
+export function createTextCrc(polynomial: number): (text: string, initial?: number) => number {
+  const [table] = createTables(polynomial);
+  return (text, initial = 0) => {
+    let crc = ~initial;
+    for (let at = 0; at < text.length; at++) crc = table[(crc ^ text.charCodeAt(at)) & 0xff]! ^ (crc >>> 8);
+    return ~crc >>> 0;
+  };
+}
+
 type Tables = readonly [
   Int32Array,
   Int32Array,

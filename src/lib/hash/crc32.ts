@@ -4,7 +4,7 @@
  */
 
 import * as zlib from "node:zlib";
-import { createCrc } from "./crc.ts";
+import { createCrc, createTextCrc } from "./crc.ts";
 
 /**
  * Minimum input size, in bytes, for computing a CRC-32 with Node's native zlib. For smaller inputs, a
@@ -12,7 +12,11 @@ import { createCrc } from "./crc.ts";
  */
 const NATIVE_BYTES_MIN = 256;
 
-const crc32InJs = createCrc(0xedb8_8320);
+const POLYNOMIAL = 0xedb8_8320;
+const crc32InJs = createCrc(POLYNOMIAL);
+
+/** Returns the CRC-32 of a string with one character per byte, without the cost of a buffer and a native call. */
+export const crc32OfText = createTextCrc(POLYNOMIAL);
 
 /**
  * Returns the CRC-32 checksum (ISO 3309, as in zlib) of bytes [start, end). MetaStore uses CRC-32 rather than

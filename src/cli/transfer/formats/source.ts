@@ -5,8 +5,8 @@
  * in rare letters, and ends with a checksum.
  */
 
-import { crc32 } from "node:zlib";
-import { type ByteString, toBytes } from "../../../lib/bytes.ts";
+import type { ByteString } from "../../../lib/bytes.ts";
+import { crc32, crc32OfText } from "../../../lib/hash/crc32.ts";
 import { LaterFormatError } from "../../../lib/later-format.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import type { TimelinePoint } from "../../../lib/timeline.ts";
@@ -119,14 +119,19 @@ export function isTokenLike(value: unknown): boolean {
 
 /** Returns the token of a whole export, or of one key if `kv` is given. */
 export function toSourceToken(point: ExportPoint, kv?: { key: ByteString; modRevision: number }): string {
-  const start = tokenStarts.getOrInsertComputed(point, tokenStartOf);
-  const body =
-    kv === undefined ? start : `${start}_${toLetters(kv.modRevision)}_${toLetters(crc32(toBytes(kv.key)))}`;
-  return `${body}_${checksumOf(body)}`;
+  const start = tokenStarts.getOrInsertComputed(point, checkedStartOf);
+  if (kv === undefined) return `${start.text}_${checksumOf("", start.crc)}`;
+  const [revision, keyHash] = [`_${toLetters(kv.modRevision)}`, `_${toLetters(crc32OfText(kv.key))}`];
+  return `${start.text}${revision}${keyHash}_${checksumOf(keyHash, crc32OfText(revision, start.crc))}`;
 }
 
-/** The part of a token that all keys of an export share. */
-const tokenStarts = new WeakMap<ExportPoint, string>();
+/** The part of a token that all keys of an export share, and its CRC. */
+const tokenStarts = new WeakMap<ExportPoint, { readonly text: string; readonly crc: number }>();
+
+function checkedStartOf(point: ExportPoint): { readonly text: string; readonly crc: number } {
+  const text = tokenStartOf(point);
+  return { text, crc: crc32OfText(text) };
+}
 
 function tokenStartOf({ clusterId, timelineId, revision, filter, isIncomplete }: ExportPoint): string {
   const numbers = [BigInt.asUintN(64, clusterId), BigInt(`0x${timelineId ?? 0}`), revision];
@@ -173,8 +178,9 @@ export function fromSourceToken(token: unknown, key?: Buffer): Source | undefine
   };
 }
 
-function checksumOf(body: string): string {
-  return toLetters(crc32(body) >>> 8);
+/** @param precedingCrc - The CRC of the part of the token before `text`. */
+function checksumOf(text: string, precedingCrc = 0): string {
+  return toLetters(crc32OfText(text, precedingCrc) >>> 8);
 }
 
 function toLetters(number: number): string {
