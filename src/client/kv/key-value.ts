@@ -51,10 +51,6 @@ export class KeyValue {
   declare readonly lease: bigint;
   readonly #message: KeyValueMessage;
 
-  static {
-    Object.defineProperties(KeyValue.prototype, { key: lazyKey, value: lazyValue });
-  }
-
   /**
    * @internal Wraps a decoded `mvccpb.KeyValue` protobuf message.
    * @param isBulk - If true, the pair only inherits the two getters. Defining them takes longer than decoding the message.
@@ -145,6 +141,8 @@ export class KeyValue {
   }
 }
 brand(KeyValue, "KeyValue");
+// A static block that names the class would make the bundler rename it.
+Object.defineProperties(KeyValue.prototype, { key: lazyKey, value: lazyValue });
 
 /** Returns the bytes as a string if they are valid UTF-8, and unchanged otherwise. */
 function toTextIfUtf8(bytes: Buffer): string | Buffer {
