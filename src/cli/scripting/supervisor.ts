@@ -58,7 +58,9 @@ export class Supervisor implements Disposable {
       if (ownExit !== undefined || this.#isStopping) return await this.#finishAfter(exit);
       this.#out.notice(`restarting ${program}, because ${changeText(environment, follower.latest)}`);
       await this.#terminate();
-      if (this.#isStopping) return await exit;
+      // Node reports signals and exits in order, so a signal that arrived before the exit has been handled afterwards.
+      const result = await exit;
+      if (this.#isStopping) return result;
     }
   }
 
