@@ -112,15 +112,17 @@ describe("npm test", () => {
     );
   });
 
-  it("has every suite and script that a file in the repository mentions", () => {
+  it("has every suite, test file and script that a file in the repository mentions", () => {
     const mentioned = (prefix: string): string[] =>
-      run("git", "grep", "-hoE", `${prefix}[a-z][a-z0-9:-]*`, "--", ":!examples")
+      run("git", "grep", "-hoE", `${prefix}[a-z][a-z0-9:-]*(/[a-z0-9./-]*[a-z])?`, "--", ":!examples")
         .stdout.trim()
         .split("\n")
         .map((mention) => mention.split(" ").at(-1)!);
     const { scripts } = JSON.parse(readFileSync(join(repositoryRoot, "package.json"), "utf8"));
     assert.deepEqual(
-      mentioned("npm test -- ").filter((name) => !names.includes(name)),
+      mentioned("npm test -- ").filter((name) =>
+        name.includes("/") ? !existsSync(join(repositoryRoot, name)) : !names.includes(name),
+      ),
       [],
     );
     assert.deepEqual(
