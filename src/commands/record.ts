@@ -16,8 +16,6 @@ import { createServerLog, MetricsRegistry } from "../server/index.ts";
 
 /** The resident memory that the recorder stays within. */
 const MEMORY_BYTES_MAX = 150 * 1024 * 1024;
-/** etcd must be able to keep sending while a file is saved. Otherwise it treats the watch as slow, and catches it up at a high cost. */
-const RECEIVE_WINDOW_BYTES = 4 * 1024 * 1024;
 
 export default class Record extends ConnectedCommand {
   static override readonly isService = true;
@@ -72,12 +70,7 @@ The files are as sensitive as etcd's data, and only their owner can read them. T
       throw new UsageError("a retention or size of 0 would record nothing", "use a value such as 7d or 1GiB");
     const { library, options } = await this.connect(flags);
     // The files hold whole keys. The commands that read them apply the namespace of a context.
-    const readOptions = {
-      ...options,
-      namespace: "",
-      readOnly: true,
-      receiveWindowBytes: RECEIVE_WINDOW_BYTES,
-    };
+    const readOptions = { ...options, namespace: "", readOnly: true };
     const client = library.connect(readOptions);
     const limitedClient = library.connect({ ...readOptions, maxResponseBytes: WHOLE_RESPONSE_BYTES_MAX });
     const clock = new SystemClock();

@@ -171,6 +171,12 @@ export async function toConnectOptions(
   return connectOptionsOf(await resolveCluster(flags, variables), flags, readInput, unattended);
 }
 
+/**
+ * Lets a server keep sending while the CLI is busy, or for a whole round trip. With HTTP/2's default of 64 KiB, the next page of a
+ * range would not arrive while one is printed, and etcd would treat the watch of a recorder as slow during each save.
+ */
+const RECEIVE_WINDOW_BYTES = 4 * 1024 * 1024;
+
 /** The result of {@link localAuthor}. Looking up the user for each line of a batch would be slow. */
 let author: string | undefined;
 
@@ -198,6 +204,7 @@ export async function connectOptionsOf(
     lookUpHost,
     // A user or script is waiting, so fail quickly if no server responds.
     maxRetryRounds: 1,
+    receiveWindowBytes: RECEIVE_WINDOW_BYTES,
     author,
     ...(tls === undefined ? {} : { tls }),
     ...(user === undefined ? {} : { user }),
