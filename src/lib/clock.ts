@@ -19,6 +19,11 @@ export interface Clock {
    * durations.
    */
   wallMs(): number;
+  /**
+   * Returns the total time for which the event loop has waited without work, in milliseconds. A clock whose time passes only
+   * while it waits, as in the simulator, leaves this out.
+   */
+  idleMs?(): number;
   /** Runs `fn` once, never before `delayMs` has passed by nowMs(). A pending timer does not keep the process alive. */
   after(delayMs: number, fn: () => void): Timer;
   /** Runs `fn` every `periodMs`, the first time after one period. */
@@ -92,6 +97,10 @@ export class SystemClock implements Clock {
 
   wallMs(): number {
     return Date.now();
+  }
+
+  idleMs(): number {
+    return performance.nodeTiming.idleTime;
   }
 
   /**

@@ -112,6 +112,10 @@ class MemberClock implements Clock {
     return this.#system.wallMs();
   }
 
+  idleMs(): number {
+    return this.#system.idleMs();
+  }
+
   after(delayMs: number, fn: () => void): Timer {
     return this.#schedule("after", delayMs, fn);
   }

@@ -11,8 +11,11 @@ import type { Fs } from "../../lib/fs/fs.ts";
 export const OPERATION_TIMEOUT_MS = 10_000;
 
 export class ChangeDisk {
-  /** Total time that the completed operations have taken. */
-  busyMs = 0;
+  /**
+   * Total time for which the process has done nothing but wait for the completed operations. Their duration would be no measure of
+   * the disk, because a busy process takes a whole event-loop iteration to notice each result.
+   */
+  waitedMs = 0;
   readonly #fs: Fs;
   readonly #clock: Clock;
   /** The functions that reject the operations whose callers still wait. */
@@ -53,13 +56,17 @@ export class ChangeDisk {
 
   #enqueue(work: () => Promise<void>): void {
     this.#queue = this.#queue.then(async () => {
-      const startMs = this.#clock.nowMs();
+      const startMs = this.#idleMs();
       const timer = afterIdleTimeout(this.#clock, OPERATION_TIMEOUT_MS, () => this.#rejectAll());
       await work().catch(() => undefined);
       timer.cancel();
       this.#obstacle = undefined;
-      this.busyMs += this.#clock.nowMs() - startMs;
+      this.waitedMs += this.#idleMs() - startMs;
     });
+  }
+
+  #idleMs(): number {
+    return this.#clock.idleMs?.() ?? this.#clock.nowMs();
   }
 
   #rejectAll(): void {

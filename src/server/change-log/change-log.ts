@@ -387,12 +387,12 @@ export class ChangeLog implements ChangeSaver {
     await this.open();
     const { directory, state } = this;
     const { settings, clock } = this.options;
-    const startBusyMs = directory.disk.busyMs;
+    const startWaitedMs = directory.disk.waitedMs;
     const startBytes = state.contentBytes;
     let savedBytes = 0;
     const pause = async (fileBytes: number): Promise<void> => {
       const allowedMs = DISK_WAIT_MS + (savedBytes + fileBytes) / DISK_BYTES_PER_MS_MIN;
-      if (directory.disk.busyMs - startBusyMs > allowedMs) throw new Error("the disk is too slow");
+      if (directory.disk.waitedMs - startWaitedMs > allowedMs) throw new Error("the disk is too slow");
       await this.pause(this.#isSaveUrgent ? 1 : (state.contentBytes - startBytes) / SAVE_BACKLOG_BYTES);
       signal.throwIfAborted();
     };

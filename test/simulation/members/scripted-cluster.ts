@@ -59,6 +59,8 @@ export class ScriptedMember {
   runs = 0;
   /** How far the member's wall clock is ahead of the cluster's. */
   clockSkewMs = 0;
+  /** The part of the elapsed time that counts as the member's own work. For the rest, it was idle. */
+  workMs = 0;
   #running: { readonly node: MemberNode; readonly storage: MemberStorage } | undefined;
   /** The timers and messages that are queued while the process is paused (as by SIGSTOP). */
   #stopped: { readonly timers: Map<object, () => void>; readonly messages: (() => void)[] } | undefined;
@@ -313,6 +315,7 @@ export class ScriptedCluster {
     const timers: Omit<Clock, "timeSlices"> = {
       nowMs: () => clock.nowMs(),
       wallMs: () => clock.wallMs() + member.clockSkewMs,
+      idleMs: () => clock.nowMs() - member.workMs,
       after: (delayMs, fn) => clock.after(delayMs, () => live(() => member.runTimer(fn, fn))),
       every: (periodMs, fn) => clock.every(periodMs, () => live(() => member.runTimer(fn, fn))),
       defer: (fn) => clock.defer(() => live(() => member.runTimer(fn, fn))),

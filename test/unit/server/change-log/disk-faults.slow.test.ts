@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { hash } from "node:crypto";
 import { join } from "node:path";
 import { fileNameOf } from "../../../../src/history/change-files/index.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
@@ -177,6 +178,32 @@ describe(`The change log on a faulty disk (METASTORE_SEED=${SEED})`, () => {
     assert.deepEqual(spansOf(await fixture.checkedGaps(member)), [[from, to]]);
     fixture.assertNoFailures();
   });
+
+  for (const isMemberBusy of [false, true]) {
+    const title = isMemberBusy
+      ? "loses no change if operations take long only because the member is busy"
+      : "completes a compaction and names the gap if the disk is very slow";
+    it(title, async () => {
+      const faults = new LogFaults();
+      const fixture = await ChangeLogFixture.start({ fs: faults.wrap });
+      const { cluster } = fixture;
+      const member = cluster.leader;
+      await fixture.addFiles(1);
+      const from = fixture.revision + 1;
+      // Values that do not compress need several writes.
+      for (let i = 0; i < 8; i++)
+        await fixture.put(`a/${i}`, hash("shake128", `${i}`, { outputLength: 300_000 }));
+      const operationMs = 4_000;
+      faults.before = async () => {
+        await new Promise<void>((resolve) => cluster.clock.after(operationMs, resolve));
+        if (isMemberBusy) member.workMs += operationMs;
+      };
+      await fixture.compact();
+      await fixture.waitForCompaction(200_000);
+      faults.heal();
+      assert.deepEqual(spansOf(member.node.changeLog.gaps), isMemberBusy ? [] : [[from, fixture.revision]]);
+    });
+  }
 
   it("keeps a file that cannot be read at the moment, and names it as a gap meanwhile", async () => {
     const faults = new LogFaults();
