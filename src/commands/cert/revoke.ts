@@ -41,7 +41,7 @@ Copy ca.crl to every member, over the file that --client-crl-file and --peer-crl
     if (out.isJson) return await out.json({ name: args.name, crl: path, serials });
     await out.line(`Revoked ${countText(serials.length, "certificate")} of ${args.name} in ${path}.`);
     out.notice(
-      `Copy ${path} to every member, over the file that its crl-file settings name (with systemd: /var/lib/metastore/ca.crl). No restart is needed.`,
+      `Copy ${path} to every member, over the file that its crl-file settings name (with systemd: /var/lib/metastore/ca.crl). No restart is needed. If ${args.name} is a member that stays in the cluster, give it new certificates first.`,
     );
   }
 }
