@@ -19,7 +19,17 @@ import { ConnectedCommand, formatSize, type Output, restartWithHeap } from "../.
 import type { MetaStoreError, SnapshotDownload } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
-import type { BackupReport, RotationResult } from "../../server/index.ts";
+import {
+  type BackupReport,
+  backupOfStopped,
+  checkDigest,
+  largerHeapBytes,
+  type RotationResult,
+  saveAndRotate,
+  saveBackup,
+  saveValidated,
+  uploadAndRotate,
+} from "../../server/index.ts";
 
 const progressIntervalMs = 200;
 
@@ -94,10 +104,9 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       );
     }
     this.exitsOnBrokenPipe = isStdout;
-    const server = await import("../../server/index.ts");
     const { signal } = this.#abort;
     const dataDir = flags["data-dir"];
-    if (dataDir !== undefined) restartWithHeap(this.config, server.largerHeapBytes());
+    if (dataDir !== undefined) restartWithHeap(this.config, largerHeapBytes());
     const fs = new NodeFs();
     const destination = await destinationOf(location, { ...flags, isStdout }, out);
     let source: Source;
@@ -114,7 +123,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     } else {
       // A temporary RocksDB is not encrypted, so it must stay out of a destination that is trusted only with ciphertext.
       const scratchParent = destination.encryption.kind === "age" ? tmpdir() : destination.scratchDirectory;
-      const bytes = server.backupOfStopped(fs, dataDir, scratchParent, flags["wal-dir"]);
+      const bytes = backupOfStopped(fs, dataDir, scratchParent, flags["wal-dir"]);
       source = { bytes, name: () => dataDir, progress: () => undefined };
     }
     const { encryption, store, key, scratchDirectory } = destination;
@@ -124,11 +133,11 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     if (isStdout) {
       const name = `the snapshot from ${source.name()}`;
       const writing = isEncrypted
-        ? server.saveValidated(fs, scratchDirectory, piped, async (valid, report) => {
+        ? saveValidated(fs, scratchDirectory, piped, async (valid, report) => {
             for await (const bytes of encodeStream(valid, encryption)) await out.bytes(bytes);
             return report;
           })
-        : server.checkDigest(blocks, name);
+        : checkDigest(blocks, name);
       const whole = await writing.finally(() => out.progress(undefined));
       const sha256 = whole.sha256.toString("hex");
       out.notice(`snapshot of ${source.name()}: size ${formatSize(whole.sizeBytes)}, sha256 ${sha256}`);
@@ -145,16 +154,16 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     });
     let saving: Promise<RotationResult | ReturnType<typeof alone>>;
     if (dir === undefined && store === undefined) {
-      saving = server.saveBackup(fs, location.path, blocks, signal).then(alone);
+      saving = saveBackup(fs, location.path, blocks, signal).then(alone);
     } else if (dir === undefined && store !== undefined) {
-      saving = server.saveValidated(fs, scratchDirectory, piped, async (valid, report) => {
+      saving = saveValidated(fs, scratchDirectory, piped, async (valid, report) => {
         await store.replace(key, isEncrypted ? encodeStream(valid, encryption) : valid, signal);
         return alone(report);
       });
     } else if (store !== undefined && location.bucket !== undefined) {
-      saving = server.uploadAndRotate(fs, blocks, { ...rotation, store });
+      saving = uploadAndRotate(fs, blocks, { ...rotation, store });
     } else {
-      saving = server.saveAndRotate(fs, blocks, { ...rotation, directory: location.path, store });
+      saving = saveAndRotate(fs, blocks, { ...rotation, directory: location.path, store });
     }
     this.#saving = saving.catch(() => undefined);
     const { file, report, removed, protectedFiles, corruptFiles } = await saving.finally(() =>
