@@ -107,7 +107,11 @@ export function fileNameOf({ from, to, generation }: Span & Pick<FileOrigin, "ge
 /** Compression is synchronous, so that the simulator can run it. A block takes less than a millisecond unless it has a large value. */
 export function compress(bytes: Buffer): Buffer {
   const params = { [constants.BROTLI_PARAM_QUALITY]: 1, [constants.BROTLI_PARAM_SIZE_HINT]: bytes.length };
-  return brotliCompressSync(bytes, { params, chunkSize: bytes.length + 1_024 });
+  // A smaller buffer would be a part of Node's shared pool.
+  const chunkSize = Math.max(bytes.length + 1_024, Buffer.poolSize);
+  const output = brotliCompressSync(bytes, { params, chunkSize });
+  // zlib keeps its buffer until a full garbage collection, which a save would therefore cause. The transfer takes it away.
+  return Buffer.from((output.buffer as ArrayBuffer).transferToFixedLength(output.length));
 }
 
 export function decompress(bytes: Buffer): Buffer {

@@ -167,8 +167,7 @@ export class ChangeFileWriter {
   #store(bytes: Buffer, isRaw: boolean, checksum?: number): Part {
     this.rawBytes += bytes.length;
     if (isRaw) return { extent: this.#append(bytes, checksum), isRaw };
-    // The result of a compression is a view of a buffer of the original size, which must not wait for the next write.
-    return { extent: this.#append(Buffer.from(compress(bytes))) };
+    return { extent: this.#append(compress(bytes)) };
   }
 
   /**
