@@ -197,13 +197,24 @@ export function createEmptyState(options: MemberStateOptions): StateMachine {
   return createStateMachine(new MemoryEngine(), options);
 }
 
+/**
+ * The pause after a batch of a compaction on disk, if keys were read meanwhile. Such a batch also keeps RocksDB's threads busy, which
+ * time slices do not limit, and reads need those threads too.
+ */
+const READERS_TURN_MS = 1;
+
 function createStateMachine(engine: Engine, options: MemberStateOptions): StateMachine {
   const { clock, metrics, compactionObserver, config, deletesPerSliceMax } = options;
   const sleepMs = config?.compactionPauseMsMin ?? 0;
   const lessor = new Lessor(metrics);
-  const pauseCompaction = (): Promise<void> =>
-    sleepMs > 0 ? new Promise((resolve) => clock.after(sleepMs, resolve)) : clock.timeSlices.next();
-  const store = new Store({
+  let readCount = 0;
+  const pauseCompaction = (): Promise<void> => {
+    const hasReaders = store.operations.ranges.value > readCount;
+    readCount = store.operations.ranges.value;
+    const pauseMs = Math.max(sleepMs, hasReaders && !store.isInMemory ? READERS_TURN_MS : 0);
+    return pauseMs > 0 ? new Promise((resolve) => clock.after(pauseMs, resolve)) : clock.timeSlices.next();
+  };
+  const store: Store = new Store({
     engine,
     leases: lessor,
     yieldControl: () => clock.timeSlices.next(),

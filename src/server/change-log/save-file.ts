@@ -32,6 +32,8 @@ const FILE_RECORDS = 16_000;
 const FILE_BYTES = { inMemory: 32 * 1024 * 1024, onDisk: 8 * 1024 * 1024 };
 /** Multiple of those limits at which the records are written although their revision continues. */
 const RUN_FACTOR = 1.25;
+/** Number of records that one step reads while nothing is written. That takes less than a time slice. */
+const STEP_RECORDS = 64;
 
 export interface SaveOptions {
   /** The revisions to save. The file starts with the first, and may end before the last. */
@@ -59,7 +61,7 @@ export async function saveFile(
   options: SaveOptions,
 ): Promise<ChangeFile> {
   const { span, origin, earlierTimeMs, threshold } = options;
-  const reader = store.openChanges(span.from - 1);
+  const reader = store.openChanges(span.from - 1, STEP_RECORDS);
   options.signal.addEventListener("abort", reader.close);
   try {
     return await directory.add(async (target) => {

@@ -11,7 +11,7 @@ import type { Engine, VersionedRecord } from "../storage/index.ts";
 import { prefetchAtRevision } from "./prefetch.ts";
 import { PageReader, type RecordPage, viewOf } from "./range/pagination.ts";
 
-const PAGE_RECORDS = 512;
+export const PAGE_RECORDS_MAX = 512;
 
 /**
  * Unlike other reads, this one is not limited by the compact revision, because it reads what a compaction is about to remove.
@@ -22,8 +22,10 @@ export class ChangeReader {
   readonly close: () => void;
   readonly #engine: Engine;
   readonly #assertCurrent: () => void;
+  readonly #nextPageSize: () => number;
 
-  constructor(engine: Engine, unpin: () => void, assertCurrent: () => void) {
+  constructor(engine: Engine, unpin: () => void, assertCurrent: () => void, nextPageSize: () => number) {
+    this.#nextPageSize = nextPageSize;
     this.close = unpin;
     this.#engine = engine;
     this.#assertCurrent = assertCurrent;
@@ -34,7 +36,7 @@ export class ChangeReader {
     const reader = new PageReader(this.#engine.records(from, to, fromSub));
     try {
       for (;;) {
-        const page = await reader.next(PAGE_RECORDS);
+        const page = await reader.next(this.#nextPageSize());
         this.#assertCurrent();
         if (page.length === 0) return;
         yield page;
@@ -103,7 +105,7 @@ export class ChangeReader {
   ): AsyncGenerator<T[], void> {
     const { loader } = this.#engine;
     for (let start = 0; start < records.length;) {
-      const page = records.slice(start, start + PAGE_RECORDS);
+      const page = records.slice(start, start + this.#nextPageSize());
       const loaded = loader && (await viewOf(loader, page, revisionOf));
       this.#assertCurrent();
       const view = loaded?.view ?? this.#engine;

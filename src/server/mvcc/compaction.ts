@@ -14,15 +14,11 @@ import {
   type Series,
 } from "../../lib/metrics/metrics.ts";
 import type { Engine } from "../storage/index.ts";
+import { batchSizer } from "./batch-size.ts";
 import { hashRecords } from "./hash.ts";
 
-/** Number of records that one batch examines while nothing is written. A request can wait for a whole batch. */
-const BATCH_RECORDS = { inMemory: 500, onDisk: 100 };
-/**
- * A batch grows by this multiple of the records that were written since the previous one began. A batch on disk takes several
- * event-loop iterations however small it is, so a fixed size would fall behind on a busy member.
- */
-const CATCH_UP_FACTOR = 2;
+/** Number of records that one batch examines while nothing is written. */
+const BATCH_RECORDS = { inMemory: 500, onDisk: 32 };
 const BATCH_RECORDS_MAX = 4_000;
 const REMEMBERED_HASHES_MAX = 10;
 /**
@@ -304,15 +300,13 @@ export class Compactor {
     const { engine, pause, observer, recordsWritten, clock = stoppedClock } = this.#options;
     const recordsMax = Math.min(BATCH_RECORDS_MAX, this.#options.batchRecordsMax ?? BATCH_RECORDS_MAX);
     const idleRecords = BATCH_RECORDS[engine.loader === undefined ? "inMemory" : "onDisk"];
-    let writtenBefore = recordsWritten();
+    const nextSize = batchSizer(recordsWritten, { idleRecords, recordsMax });
     while (epoch === this.#epoch) {
       await this.#waitForHolds();
       if (epoch !== this.#epoch) return;
-      const catchUpRecords = CATCH_UP_FACTOR * (recordsWritten() - writtenBefore);
-      writtenBefore = recordsWritten();
       const startMs = clock.nowMs();
       observer?.compactionBatchStarted?.();
-      let isDone = engine.compactStep(revision, Math.min(recordsMax, idleRecords + catchUpRecords));
+      let isDone = engine.compactStep(revision, nextSize());
       this.#pauseMs.observe(clock.nowMs() - startMs);
       if (isDone instanceof Promise) {
         this.#lastBatch = isDone.then(noop, noop);

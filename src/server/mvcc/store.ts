@@ -33,7 +33,8 @@ import {
 } from "../storage/index.ts";
 import { andThen, type MaybePromise } from "../util/maybe-promise.ts";
 import { runSliced, type Steps } from "../util/time-slicing.ts";
-import { ChangeReader } from "./change-reader.ts";
+import { batchSizer } from "./batch-size.ts";
+import { ChangeReader, PAGE_RECORDS_MAX } from "./change-reader.ts";
 import {
   type CompactionHash,
   type CompactionObserver,
@@ -400,13 +401,20 @@ export class Store implements KvReader, KvWriter {
     this.#compactor.proceedTo(revision);
   }
 
-  /** Opens a reader of the changes after `revision`, which must not be below `intactRevision`. Close it to let compactions proceed. */
-  openChanges(revision: number): ChangeReader {
+  /**
+   * Opens a reader of the changes after `revision`, which must not be below `intactRevision`. Close it to let compactions proceed.
+   * @param idleRecords - The size of its pages while nothing is written. Background work delays requests less with small pages.
+   */
+  openChanges(revision: number, idleRecords = PAGE_RECORDS_MAX): ChangeReader {
     assert(
       revision >= this.intactRevision,
       "cannot read changes whose previous versions may have been removed",
     );
-    return new ChangeReader(this.#engine, this.#compactor.pin(revision), this.#epochCheck());
+    const nextPageSize = batchSizer(() => this.written.records, {
+      idleRecords,
+      recordsMax: PAGE_RECORDS_MAX,
+    });
+    return new ChangeReader(this.#engine, this.#compactor.pin(revision), this.#epochCheck(), nextPageSize);
   }
 
   /** Returns a function that throws once a snapshot has replaced the contents that the store has now. */
