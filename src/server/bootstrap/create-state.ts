@@ -198,8 +198,8 @@ export function createEmptyState(options: MemberStateOptions): StateMachine {
 }
 
 /**
- * The pause after a batch of a compaction on disk, if keys were read meanwhile. Such a batch also keeps RocksDB's threads busy, which
- * time slices do not limit, and reads need those threads too.
+ * The pause after a batch of a compaction on disk, if keys were read and none were written meanwhile. Such a batch also keeps
+ * RocksDB's threads busy, which time slices do not limit, and reads need those threads too.
  */
 const READERS_TURN_MS = 1;
 
@@ -207,11 +207,12 @@ function createStateMachine(engine: Engine, options: MemberStateOptions): StateM
   const { clock, metrics, compactionObserver, config, deletesPerSliceMax } = options;
   const sleepMs = config?.compactionPauseMsMin ?? 0;
   const lessor = new Lessor(metrics);
-  let readCount = 0;
+  let before = { reads: 0, writes: 0 };
   const pauseCompaction = (): Promise<void> => {
-    const hasReaders = store.operations.ranges.value > readCount;
-    readCount = store.operations.ranges.value;
-    const pauseMs = Math.max(sleepMs, hasReaders && !store.isInMemory ? READERS_TURN_MS : 0);
+    const now = { reads: store.operations.ranges.value, writes: store.written.records };
+    const hasOnlyReaders = now.reads > before.reads && now.writes === before.writes;
+    before = now;
+    const pauseMs = Math.max(sleepMs, hasOnlyReaders && !store.isInMemory ? READERS_TURN_MS : 0);
     return pauseMs > 0 ? new Promise((resolve) => clock.after(pauseMs, resolve)) : clock.timeSlices.next();
   };
   const store: Store = new Store({

@@ -7,20 +7,20 @@
 const CATCH_UP_FACTOR = 2;
 
 export interface BatchLimits {
-  /** Number of records in a batch while nothing is written. A request can wait for a whole batch. */
-  readonly idleRecords: number;
+  /** Number of records in a batch while nothing is written. It can be small, which shortens the wait of each read. */
+  readonly quietRecords: number;
+  /** The least number while there are writes. */
+  readonly busyRecords: number;
   readonly recordsMax: number;
 }
 
 /** Returns a function that gives the number of records for the next batch. */
-export function batchSizer(
-  recordsWritten: () => number,
-  { idleRecords, recordsMax }: BatchLimits,
-): () => number {
+export function batchSizer(recordsWritten: () => number, limits: BatchLimits): () => number {
   let writtenBefore = recordsWritten();
   return () => {
-    const catchUpRecords = CATCH_UP_FACTOR * (recordsWritten() - writtenBefore);
-    writtenBefore = recordsWritten();
-    return Math.min(recordsMax, idleRecords + catchUpRecords);
+    const written = recordsWritten() - writtenBefore;
+    writtenBefore += written;
+    const records = written === 0 ? limits.quietRecords : limits.busyRecords + CATCH_UP_FACTOR * written;
+    return Math.min(limits.recordsMax, records);
   };
 }

@@ -17,8 +17,11 @@ import type { Engine } from "../storage/index.ts";
 import { batchSizer } from "./batch-size.ts";
 import { hashRecords } from "./hash.ts";
 
-/** Number of records that one batch examines while nothing is written. */
-const BATCH_RECORDS = { inMemory: 500, onDisk: 32 };
+/** Number of records that one batch examines. A request can wait for a whole batch. */
+const BATCH_RECORDS = {
+  inMemory: { quietRecords: 500, busyRecords: 500 },
+  onDisk: { quietRecords: 32, busyRecords: 128 },
+};
 const BATCH_RECORDS_MAX = 4_000;
 const REMEMBERED_HASHES_MAX = 10;
 /**
@@ -299,8 +302,8 @@ export class Compactor {
   async #removeInBatches(revision: number, epoch: number): Promise<void> {
     const { engine, pause, observer, recordsWritten, clock = stoppedClock } = this.#options;
     const recordsMax = Math.min(BATCH_RECORDS_MAX, this.#options.batchRecordsMax ?? BATCH_RECORDS_MAX);
-    const idleRecords = BATCH_RECORDS[engine.loader === undefined ? "inMemory" : "onDisk"];
-    const nextSize = batchSizer(recordsWritten, { idleRecords, recordsMax });
+    const sizes = BATCH_RECORDS[engine.loader === undefined ? "inMemory" : "onDisk"];
+    const nextSize = batchSizer(recordsWritten, { ...sizes, recordsMax });
     while (epoch === this.#epoch) {
       await this.#waitForHolds();
       if (epoch !== this.#epoch) return;

@@ -403,15 +403,16 @@ export class Store implements KvReader, KvWriter {
 
   /**
    * Opens a reader of the changes after `revision`, which must not be below `intactRevision`. Close it to let compactions proceed.
-   * @param idleRecords - The size of its pages while nothing is written. Background work delays requests less with small pages.
+   * @param quietRecords - The size of its pages while nothing is written. Background work delays requests less with small pages.
    */
-  openChanges(revision: number, idleRecords = PAGE_RECORDS_MAX): ChangeReader {
+  openChanges(revision: number, quietRecords = PAGE_RECORDS_MAX): ChangeReader {
     assert(
       revision >= this.intactRevision,
       "cannot read changes whose previous versions may have been removed",
     );
     const nextPageSize = batchSizer(() => this.written.records, {
-      idleRecords,
+      quietRecords,
+      busyRecords: PAGE_RECORDS_MAX,
       recordsMax: PAGE_RECORDS_MAX,
     });
     return new ChangeReader(this.#engine, this.#compactor.pin(revision), this.#epochCheck(), nextPageSize);
