@@ -111,7 +111,7 @@ function record() {
     "metastore log config/ --deleted",
     "The next morning, after a compaction, Bob finds the mistake.",
   );
-  const [id] = /^\d\S*/m.exec(list) ?? assert.fail(list);
+  const [id] = /^op\d\S*/m.exec(list) ?? assert.fail(list);
   show("bob", `metastore undo ${id} --yes`, "He undoes Alice's change, and keeps Carol's.");
   assert.match(show("bob", "metastore get config/ --prefix"), /db1\.internal.*20.*30s/s);
   return steps;
