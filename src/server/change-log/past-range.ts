@@ -64,7 +64,7 @@ export class MissingChangesError extends Error {
 
 export interface PastRangeContext {
   readonly changeLog: ChangeLog;
-  /** Reads the first keys of a range from `Store.intact`. It may return fewer than the limit. */
+  /** Reads the first keys of a range from `Store.intact`. It may return fewer than the limit, and counts only for `countOnly`. */
   readonly readStore: (request: RangeRequest) => Promise<RangeResponse>;
   /** Called between time slices. It rejects to end the read. */
   readonly pause: () => Promise<void>;

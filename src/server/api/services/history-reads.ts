@@ -137,7 +137,7 @@ export async function readRangeAt(request: HistoryCall, query: PastRangeQuery): 
   if (revision === 0 || revision >= kv.compactRevision) {
     // A read of only the keys would drop their stamps.
     const range = createRangeRequest({ key, rangeEnd, revision, limit: query.limit || KEYS_MAX });
-    const response = await readFromStore(request, range, kv).catch((error: RequestError) => {
+    const response = await readFromStore(request, range, kv, true).catch((error: RequestError) => {
       if (error.code !== "compacted") throw error;
     });
     if (response !== undefined) {
@@ -146,7 +146,8 @@ export async function readRangeAt(request: HistoryCall, query: PastRangeQuery): 
       return { records, more: response.more, count: response.count };
     }
   }
-  const readStore = (range: RangeRequest) => readFromStore(request, range, kv.intact);
+  // On RocksDB, counting the rest of a range can read all of its versions, and no page needs that count.
+  const readStore = (range: RangeRequest) => readFromStore(request, range, kv.intact, range.countOnly);
   return await readPastRange({ changeLog, readStore, pause: () => pause(request) }, query);
 }
 
@@ -155,10 +156,11 @@ async function readFromStore(
   { operations, call, config, memory }: HistoryCall,
   range: RangeRequest,
   kv: RangeReader,
+  isCounted: boolean,
 ) {
   const context = { node: operations.node, config, memory };
   for (let limit = Math.min(range.limit, KEYS_MAX); ; limit = Math.ceil(limit / LIMIT_DIVISOR)) {
-    const response = await readChunk({ ...range, limit }, true, call, context, kv);
+    const response = await readChunk({ ...range, limit }, isCounted, call, context, kv);
     if (response === undefined) continue;
     let sizeBytes = 0;
     const kvs = response.kvs.filter(({ key, value }) => {

@@ -290,7 +290,7 @@ export class ChangeLogFixture {
 
   /** Reads one page of a past range. */
   readPast({ node }: ScriptedMember, given: Partial<PastRangeQuery> & { revision: number }) {
-    const readStore = async (request: RangeRequest) => await node.kv.intact.range(request);
+    const readStore = async (request: RangeRequest) => await node.kv.intact.range(request, request.countOnly);
     const context = { changeLog: node.changeLog, readStore, pause: async () => {} };
     return readPastRange(context, { ...allKeys, limit: 0, keysOnly: false, isCounted: true, ...given });
   }

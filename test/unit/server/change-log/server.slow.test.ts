@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { mock } from "node:test";
 import { decodePastRangeResponse } from "../../../../src/codec/index.ts";
 import type { Position } from "../../../../src/history/change-files/index.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
@@ -11,6 +12,7 @@ import { limits } from "../../../../src/lib/limits.ts";
 import { restoreSnapshot } from "../../../../src/server/backup/index.ts";
 import { queryChanges } from "../../../../src/server/change-log/index.ts";
 import type { RunningServer } from "../../../../src/server/server.ts";
+import { ViewReader } from "../../../../src/server/storage/disk/view-reader.ts";
 import { RawClient } from "../../../support/harness/raw-client.ts";
 import { Message } from "../../../support/harness/wire.ts";
 import { backupOf, fileOf } from "../backup/backup-fixture.ts";
@@ -64,6 +66,26 @@ describe("A server with the default change log", () => {
       );
     });
   }
+
+  // On RocksDB, a count at a past revision can read every version of the range, which takes longer than a request may.
+  it("reads a page of a compacted revision without counting the rest of the range", async () => {
+    await start({ storage: "rocksdb" });
+    await client.put("key/a", "first");
+    const revision = await client.put("key/b", "first");
+    await client.call(
+      "/etcdserverpb.KV/Compact",
+      new Message().integer(1, await client.put("key/b", "second")),
+    );
+    const read = mock.method(ViewReader.prototype, "read");
+    const { records } = await readAt("key/", revision, "key0").finally(() => read.mock.restore());
+
+    assert.deepEqual(
+      records.map(({ value }) => value),
+      ["first", "first"],
+    );
+    const ranges = read.mock.calls.flatMap((call) => call.arguments[1]).filter(({ kind }) => kind !== "key");
+    assert.deepEqual(new Set(ranges.map(({ isCounted }) => isCounted)), new Set([false]));
+  });
 
   for (const [condition, flags] of Object.entries({
     "is off": { "change-log-retention": "0" },
