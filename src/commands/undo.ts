@@ -317,17 +317,19 @@ async function printPeriodEdges(choice: Choice, { out, store, progress }: Sessio
 async function explainFailedPlan(error: unknown, choice: Choice, session: Session): Promise<never> {
   if (error instanceof UndoError && error.problem.kind === "nothingSelected")
     await printPeriodEdges(choice, session);
-  return withoutWiderAdvice(error);
+  return withoutWiderAdvice(error, session.store);
 }
 
 /** The usual advice at a gap is to select the later revisions. Here that would undo everything except the mistake. */
-function withoutWiderAdvice(error: unknown): never {
+async function withoutWiderAdvice(error: unknown, { stamps }: PastStore): Promise<never> {
   if (!(error instanceof UndoError) || error.problem.kind !== "gap") throw error;
   const { gaps } = error.problem;
+  if (gaps[0]?.isBeforeGrant) throw gapCommandError(gaps, "ask a user with the root role");
+  const isMetaStore = await stamps.isSupported();
   throw gapCommandError(
     gaps,
-    gaps[0]?.isBeforeGrant
-      ? "ask a user with the root role"
+    isMetaStore
+      ? `"${commandText("cluster status", ["--once"])}" shows how far back undo reaches`
       : `with etcd, --changes must name the directory of "${commandText("record")}"`,
   );
 }

@@ -83,4 +83,16 @@ describe("The commands, if the change log lacks changes", function () {
     const { stdout } = await run([`${/metastore (undo .*)/.exec(stderr)![1]} --yes`, "get f/a"]);
     assert.match(stdout, /2 created.*bad/s);
   });
+
+  it("undo of a revision that the size limit has deleted gives no advice for etcd, and points to the cause", async () => {
+    server = await startTestServer({
+      flags: ["--listen-peer-urls=http://127.0.0.1:0", "--change-log-max-size=100"],
+    });
+    await run(["h/a", "h/b", "h/c", "h/d"].flatMap((key) => [`put ${key} 1`, "compact now --physical"]));
+    const { stderr } = await run(["undo 2 --yes"], 8);
+    assert.doesNotMatch(stderr, /--changes|--rev/);
+    assert.match(stderr, /"metastore doctor" shows why/);
+    const doctor = await metastore(["doctor", "--endpoints", server.endpoint]);
+    assert.match(doctor.stdout.toString(), /size\s+limit/);
+  });
 });

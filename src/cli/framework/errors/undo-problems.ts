@@ -107,5 +107,5 @@ function gapHint(gaps: readonly Gap[], remedy: string | undefined): string {
   const earlier = from > 2 ? `, or earlier ones with --rev A..${from - 1}` : "";
   return isStart
     ? `${remedy ?? `to select only the later ones, use ${later}`}; ${olderStateHint()}`
-    : `${remedy ?? `select the later changes with ${later}${earlier}`}; on MetaStore, "${commandText("doctor")}" shows whether another member has the missing ones`;
+    : `${remedy ?? `select the later changes with ${later}${earlier}`}; on MetaStore, "${commandText("doctor")}" shows why changes are missing, and whether another member has them`;
 }
