@@ -310,11 +310,10 @@ export const features: readonly Feature[] = [
     needsOther: true,
   }),
   cli("export of deleted, compacted keys", "export app/ --rev $rev", "", {
-    // RocksDB throttles a compaction, so the row does not wait for the end of a long one. The read waits until the changes are saved.
+    // The row waits for the end of the compaction, whose CPU time would otherwise count as the export's.
     before: `[ -e rev ] || { echo ${revision} > rev; ${deletion}
-      etcdctl compact ${revision} --physical --command-timeout 10s || true; }
-      rev=$(< rev); if etcdctl get ${KEY} --rev $rev; then exit 1; fi
-      metastore get ${KEY} --rev $rev --timeout 10m`,
+      etcdctl compact ${revision} --physical --command-timeout 150s; }
+      rev=$(< rev); if etcdctl get ${KEY} --rev $rev; then exit 1; fi`,
     beside: "CLI: export",
     measure: "CPU of the CLI and the member",
   }),
