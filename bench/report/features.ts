@@ -89,22 +89,31 @@ function lossLines(section: string): string[] {
   if (head === undefined) return [];
   const names = rows.map(([name]) => name);
   const compared = rows.filter(([, peer]) => peer !== "-" && !names.includes(peer));
-  const losses = compared.flatMap((cells) => {
-    const parts = head.flatMap((title, column) => {
-      if (title !== "ratio") return [];
-      const [size, ratios] = [head[column - 1]!.replace(", ms", ""), cells[column]!];
-      if (cells[column - 1] === "failed") return [`failed with ${size}`];
-      return ratios.split(" / ").some((ratio) => Number(ratio) > 1) ? [`${ratios} with ${size}`] : [];
-    });
-    return parts.length === 0 ? [] : [`- **${cells[0]}** (${cells[1]}): ${parts.join(", ")}`];
+  const ratioColumns = head.flatMap((title, column) => (title === "ratio" ? [column] : []));
+  const losing = new Set<string>();
+  const lines = ratioColumns.flatMap((column) => {
+    const losses = compared
+      .map((cells) => ({ name: cells[0]!, ratio: worstRatioOf(cells, column) }))
+      .filter(({ ratio }) => ratio > 1)
+      .toSorted((left, right) => right.ratio - left.ratio);
+    for (const { name } of losses) losing.add(name);
+    const texts = losses.map(({ name, ratio }) => (Number.isFinite(ratio) ? name : `${name} (failed)`));
+    const size = head[column - 1]!.replace(", ms", "");
+    return texts.length === 0 ? [] : [`- **With ${size}**: ${texts.join("; ")}`];
   });
   return [
     LOSSES_HEADING,
     "",
-    `MetaStore is slower in ${losses.length} of the ${compared.length} [features](#every-feature-through-each-interface) that have a peer on etcd.`,
-    "Each pair is the time of the **memory engine / RocksDB**, divided by that of the peer.",
+    `MetaStore is slower in ${losing.size} of the ${compared.length} [features](#every-feature-through-each-interface) that have a peer on etcd.`,
+    "A feature counts if it is slower on either engine. The largest loss comes first.",
     "",
-    ...losses,
+    ...lines,
     "",
   ];
+}
+
+/** Returns the higher ratio of the two engines. It is infinite for a run that failed, and NaN for one without a ratio. */
+function worstRatioOf(cells: readonly string[], ratioColumn: number): number {
+  if (cells[ratioColumn - 1] === "failed") return Number.POSITIVE_INFINITY;
+  return Math.max(...cells[ratioColumn]!.split(" / ").map(Number));
 }

@@ -3,11 +3,17 @@
 import { serverTitles } from "../harness/server-under-test.ts";
 import { sideOf } from "../harness/statistics.ts";
 import { type Run, titleOfOutcome } from "./results.ts";
-import { advantageOf, etcdRowsOf, type Measure, pairText, type Row } from "./rows.ts";
+import { advantageOf, etcdRowsOf, type Measure, type Row } from "./rows.ts";
 import { formatNumber } from "./table.ts";
 
 /** Returns the measures on which the row's mean is worse than the baseline's, by any margin. */
 const lossesOf = (row: Row): Measure[] => row.measures.filter((measure) => advantageOf(measure) < 1);
+
+const isMemory = ({ unit }: Measure): boolean => unit === "MiB";
+
+/** Returns the advantage of the row's worst measure other than memory, in which nearly every row loses. */
+const worstAdvantageOf = ({ measures }: Row): number =>
+  Math.min(...measures.filter((measure) => !isMemory(measure)).map(advantageOf));
 
 const nameOf = ({ title, pairing }: Row): string =>
   pairing.subject === serverTitles.rocksdb ? `${title} (RocksDB)` : title;
@@ -27,17 +33,20 @@ export function conditionLines(run: Run): string[] {
   ];
 }
 
-/** Lists every row in which MetaStore is worse than etcd on any measure. */
+/** Lists every row in which MetaStore is worse than etcd on any measure. The figures stand only in the tables. */
 export function lossLines(run: Run): string[] {
   const rows = etcdRowsOf(run);
   const losing = rows.filter((row) => lossesOf(row).length > 0);
-  const memoryOnly = losing.filter((row) => lossesOf(row).every(({ unit }) => unit === "MiB"));
-  const others = losing.filter((row) => !memoryOnly.includes(row));
+  const memoryOnly = losing.filter((row) => lossesOf(row).every(isMemory));
+  const others = losing
+    .filter((row) => !memoryOnly.includes(row))
+    .toSorted((left, right) => worstAdvantageOf(left) - worstAdvantageOf(right));
   return [
     "## Where MetaStore loses",
     "",
     `MetaStore is worse than etcd on at least one measure in ${losing.length} of the ${rows.length} rows of the workloads, and in ${others.length} of them on a measure other than memory.`,
-    "All of them are listed here, however small the margin. A dagger (†) marks a loss that did not occur in every repetition.",
+    "All of them are listed here, from the largest loss to the smallest, and the tables have their figures. A dagger (†) marks a loss that did not",
+    "occur in every repetition.",
     "",
     ...others.map((row) => `- **${nameOf(row)}**: ${lossesOf(row).map(lossText).join(", ")}`),
     ...(memoryOnly.length === 0 ? [] : [`- **Only in memory use**: ${memoryOnly.map(nameOf).join("; ")}`]),
@@ -45,9 +54,8 @@ export function lossLines(run: Run): string[] {
   ];
 }
 
-function lossText(measure: Measure): string {
-  const name = measure.name === "throughput" ? "" : `${measure.name} `;
-  return `${name}${pairText(measure)} ${measure.unit}${sideOf(measure.ratio) === "same" ? "†" : ""}`;
+function lossText({ name, ratio }: Measure): string {
+  return `${name}${sideOf(ratio) === "same" ? "†" : ""}`;
 }
 
 /** Reports the planned rows that have no result, and the rows in which requests failed. */

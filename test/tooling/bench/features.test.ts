@@ -56,10 +56,7 @@ describe("The table of features", () => {
     const rest = "## Where MetaStore loses\n\n- **put**: slow\n\n## Method\n\nText\n";
     const report = withFeatureSection(withFeatureSection(rest, sectionWith("list")), sectionWith("get"));
     const losses = report.slice(0, report.indexOf("## Method"));
-    assert.deepEqual(losses.match(/^- .*/gm), [
-      "- **put**: slow",
-      "- **get** (etcdctl): 0.50 / 3.00 with 100 keys",
-    ]);
+    assert.deepEqual(losses.match(/^- .*/gm), ["- **put**: slow", "- **With 100 keys**: get"]);
     assert.match(losses, /slower in 1 of the 2 /);
   });
 

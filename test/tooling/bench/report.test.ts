@@ -53,7 +53,7 @@ const runOf = (...outcomes: Outcome[]): Run => ({
 const lossesIn = (run: Run): string[] => reportOf(run).match(/^- \*\*.*\*\*: .*/gm) ?? [];
 
 describe("The benchmark report", () => {
-  it("lists every measure on which MetaStore is worse than etcd, and no other", () => {
+  it("lists every measure on which MetaStore is worse than etcd and no other, with the largest loss first", () => {
     const run = runOf(
       resultOf({ workload: "production-put", members: 3 }, { residentBytesMax: 2 ** 21 }),
       resultOf({ workload: "txn" }, { residentBytes: 2 ** 21 }),
@@ -72,26 +72,24 @@ describe("The benchmark report", () => {
       },
     );
     assert.deepEqual(lossesIn(run), [
-      "- **put, 100 clients**: 990 / 1,000 ops/s, p99 3.00 / 2.00 ms",
-      "- **Kubernetes mix, 100 clients**: p50 1.50 / 1.00 ms, CPU 150 / 100 µs, memory 2.00 / 1.00 MiB",
-      "- **gets during a backup**: time 2.00 / 1.00 ms",
-      "- **get on a follower, 1 ms delay, 1 client**: p50 1.10 / 1.00 ms",
-      "- **restart, empty store (RocksDB)**: time 2.00 / 1.00 s, memory 2.00 / 1.00 MiB",
+      "- **gets during a backup**: time",
+      "- **restart, empty store (RocksDB)**: time, memory",
+      "- **put, 100 clients**: throughput, p99",
+      "- **Kubernetes mix, 100 clients**: p50, CPU, memory",
+      "- **get on a follower, 1 ms delay, 1 client**: p50",
       "- **Only in memory use**: put, production, 100 clients; txn, 100 clients",
     ]);
   });
 
   it("marks a loss that did not occur in every repetition", () => {
     const run = runOf(resultOf({}, { cpuUs: 90 }, { cpuUs: 110 }, { cpuUs: 120 }));
-    assert.deepEqual(lossesIn(run), ["- **put, 100 clients**: CPU 107 / 100 µs†"]);
+    assert.deepEqual(lossesIn(run), ["- **put, 100 clients**: CPU†"]);
   });
 
   it("lists a loss if MetaStore's mean is worse, even if MetaStore won most repetitions", () => {
     const runsOf = (...values: number[]): Measurement[] => values.map((cpuUs) => measurement({ cpuUs }));
     const runs = { MetaStore: runsOf(100, 200, 300), etcd: runsOf(110, 150, 310) };
-    assert.deepEqual(lossesIn(runOf({ ...resultOf({}), runs })), [
-      "- **put, 100 clients**: CPU 200 / 190 µs†",
-    ]);
+    assert.deepEqual(lossesIn(runOf({ ...resultOf({}), runs })), ["- **put, 100 clients**: CPU†"]);
   });
 
   it("starts with the production cluster", () => {
