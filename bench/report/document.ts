@@ -18,7 +18,8 @@ const methodOf = ({ warmUpSeconds, groups, repeat, seconds }: Conditions): strin
   puts with compactions, watches, large puts to one member, and long operations. Work that a server defers, such as the archiver's, can fall into the other's slice.
 - Workloads that repeat another row's finding are left out, including some that MetaStore loses. \`--only\` runs them.
 - Values are means over the groups or runs. A **ratio** divides the two values to its left, and its range over the groups or runs is in
-  parentheses. The range does not include the difference between two starts of the same server, which can reach 10 %.
+  parentheses. The range does not include the difference between two runs of the benchmark, which can reach 25 % on a shared host.
+  The speed of such a host also drifts during a run, so compare the servers within a row, and not one row with another.
 - **CPU** is user and system time per request, summed over the members. It includes the time between a server's slices.
   **Memory** is the resident size of the largest member, and grows with the number of completed writes.
 - Unless stated otherwise, a row uses one member, MetaStore's default memory engine, gRPC without TLS, linearizable reads, and 10,000 keys with
